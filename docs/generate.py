@@ -15,13 +15,14 @@ from bridge.cli.help import EXAMPLES
 from bridge.cli.shared import COMMON_OPTIONS
 from bridge.config import json_schema
 from bridge.errors import Exit
-from bridge.report.log.schema import log_event_table_lines, log_field_table_lines, log_schema
+from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, FIELDS
+from bridge.model.swarm.engine_rights import RIGHTS
 from bridge.report.metrics.definitions import METRICS, Metric
-from bridge.report.policy.engine import engine_calls_table
 from bridge.setup.first_config import documented_stack_text
 from docs.man_page import man_page
 from docs.pictures import pictures
 from docs.reason_steps import ranks_page, with_steps
+from tests.support.log_schema import log_schema
 
 ROOT = Path(__file__).parents[1]
 _GENERATED = "<!-- Made from the code by `make docs`; change it there. -->"
@@ -231,7 +232,12 @@ def _engine_calls() -> Iterator[str]:
         " `vault-bridge policy --engine --json` prints this list."
     )
     yield ""
-    yield from engine_calls_table()
+    yield "| call | query | needed to |"
+    yield "| --- | --- | --- |"
+    for right in RIGHTS:
+        query = f"`{right.query}`" if right.query else "-"
+        off = "*Optional, not through the guard:* " if right.optional else ""
+        yield f"| `{right}` | {query} | {off}{right.why} |"
 
 
 def _log() -> Iterator[str]:
@@ -270,15 +276,23 @@ def _log() -> Iterator[str]:
     yield ""
     yield "## Fields"
     yield ""
-    yield from log_field_table_lines()
+    yield "| field | type | meaning |"
+    yield "| --- | --- | --- |"
+    for name, (kind, meaning) in FIELDS.items():
+        always = " On every line." if name in COMMON_FIELDS else ""
+        yield f"| `{name}` | {kind} | {meaning}.{always} |"
     yield ""
     yield "## Events"
     yield ""
     usual = "`secret`, `version`, `rotation`, `reason`, `message`"
     yield f'In the last column, "standard" stands for {usual}.'
     yield ""
-    for row in log_event_table_lines():
-        yield row.replace(f"| {usual} |", "| standard |")
+    yield "| event | level | what happened | always has |"
+    yield "| --- | --- | --- | --- |"
+    for event, definition in EVENTS.items():
+        fields = ", ".join(f"`{name}`" for name in definition.has) or "-"
+        has = "standard" if fields == usual else fields
+        yield f"| `{event}` | {definition.level} | {definition.meaning} | {has} |"
 
 
 # --- the commands ---------------------------------------------------------------------------------

@@ -30,8 +30,8 @@ def print_findings(findings: Iterable[Finding], console: Console) -> None:
     print_each_finding(findings, console)
     if any(map(lacks_rights, findings)):
         lines = wrapped(_TO_GRANT, console.width) if console.is_terminal else [_TO_GRANT]
-        _print_unwrapped(Text("\n" + "\n".join(lines)), console)
-    _print_unwrapped(Text(f"\n{findings_summary(findings)}", style="bold"), console)
+        console.print(Text("\n" + "\n".join(lines)), soft_wrap=True)
+    console.print(Text(f"\n{findings_summary(findings)}", style="bold"), soft_wrap=True)
 
 
 def print_each_finding(findings: Iterable[Finding], console: Console) -> None:
@@ -50,17 +50,10 @@ def print_each_finding(findings: Iterable[Finding], console: Console) -> None:
         text = encode.line(f"{location}{finding.where}: {head}")
         first, *rest = wrapped(text, console.width - _WIDTH) if console.is_terminal else [text]
         gap = " " * (_WIDTH - len(finding.level))
-        _print_unwrapped(
-            Text.assemble((finding.level, _STYLES[finding.level]), gap, first), console
-        )
-        for line in rest:
-            _print_unwrapped(Text(f"{'':<{_WIDTH}}{line}"), console)
-        for line in verbatim:
-            _print_unwrapped(Text(line.removeprefix("  ")), console)  # YAML keeps the rest
-
-
-def _print_unwrapped(line: Text, console: Console) -> None:
-    console.print(line, soft_wrap=True)
+        lines = [Text.assemble((finding.level, _STYLES[finding.level]), gap, first)]
+        lines += [Text(" " * _WIDTH + line) for line in rest]
+        lines += [Text(line.removeprefix("  ")) for line in verbatim]  # YAML keeps the rest
+        console.print(Text("\n").join(lines), soft_wrap=True)
 
 
 def findings_summary(findings: Iterable[Finding]) -> str:

@@ -16,7 +16,7 @@ def instance_holds_not_in_conditions(
 
     A hold is left out if a secret's condition already shows the same reason and message.
     """
-    for hold in _instance_holds_needing_operator(holds):
+    for hold in (each for each in holds if not (each.secret or each.waits)):
         if not any((c.reason, c.message) == (hold.reason, hold.message) for c in conditions):
             yield hold
 
@@ -38,12 +38,8 @@ def condition_from_instance_hold(hold: Hold) -> Condition:
 
 def instance_holds_json(holds: Iterable[Hold]) -> dict[str, list[dict[str, str]]]:
     """Return ``{"holds": [...]}`` with the holds of the whole instance that need an operator."""
-    conditions = map(condition_from_instance_hold, _instance_holds_needing_operator(holds))
+    conditions = map(condition_from_instance_hold, instance_holds_not_in_conditions((), holds))
     entries = [
         {"reason": str(c.reason), "message": c.message, "to_do": next_step(c)} for c in conditions
     ]
     return {"holds": entries}
-
-
-def _instance_holds_needing_operator(holds: Iterable[Hold]) -> Iterator[Hold]:
-    return (hold for hold in holds if not (hold.secret or hold.waits))

@@ -5,6 +5,7 @@ The terminal, the status page and notifications all use these sentences.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from bridge.decide.status.advice import advice_for_unchecked_credential, advice_steps_for
@@ -13,8 +14,9 @@ from bridge.model.advice.sentences import (
     sentences_with_then_or,
     step_sentence_with_command,
 )
+from bridge.model.advice.step import Setting
 from bridge.model.cycle.conditions import Condition, ServiceCondition
-from bridge.model.reasons import Reason, ReasonFamily
+from bridge.model.reasons import Reason, ReasonFamily, State
 from bridge.model.text.times import timestamp
 
 
@@ -110,3 +112,29 @@ def step_for_unchecked_credential(condition: Condition, *, name: str = "") -> st
     The result is empty if there is nothing to do.
     """
     return format_steps(advice_for_unchecked_credential(condition), name or condition.name)
+
+
+def remedy(
+    reason: Reason, secret: str, service: str = "", *, kind: str, configured: Iterable[Setting] = ()
+) -> str:
+    """Return what an operator should do about a reason; empty if there is nothing to do.
+
+    The commands in the text have the secret's name filled in.
+
+    Args:
+        service: Name of the affected service; empty if there is none, or several.
+        kind: Source type, see ``DesiredSecret.kind``; empty if it does not matter.
+        configured: The configuration keys that are already set for the secret, so that the advice
+            does not suggest adding them.
+    """
+    condition = Condition(
+        name=secret,
+        state=State.HELD,
+        reason=reason,
+        message="",
+        vault_version=None,
+        running_version=None,
+        kind=kind,
+        configured=frozenset(configured),
+    )
+    return next_step(condition, service=service)

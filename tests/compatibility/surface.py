@@ -11,15 +11,14 @@ from bridge.cli import all_commands, cli
 from bridge.config.editor_schema import json_schema
 from bridge.errors import Exit
 from bridge.model.reasons import Reason, State
-from bridge.model.reporting.events import Event
+from bridge.model.reporting.events import FIELDS, Event
 from bridge.publish.routes import route_handlers
-from bridge.report.log.schema import log_schema
 from bridge.report.metrics import definitions
 
 
 def surface():
     metrics = [m for m in vars(definitions).values() if isinstance(m, definitions.Metric)]
-    schema, log = json_schema(), log_schema()
+    schema = json_schema()
     return {
         *_commands(),
         *(f"key {key}" for key in _keys(schema, schema["$defs"], "")),
@@ -27,7 +26,7 @@ def surface():
         *(f"route {path}" for path in route_handlers(Mock())),
         *(f"metric {m.full_name} {part}" for m in metrics for part in (m.kind, *m.labels)),
         *(f"event {event}" for event in Event),
-        *(f"log field {field}" for field in log["properties"]),
+        *(f"log field {field}" for field in FIELDS),
         *(f"reason {reason}" for reason in Reason),
         *(f"state {state}" for state in State),
     }

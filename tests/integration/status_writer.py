@@ -22,7 +22,6 @@ from bridge.model.configuration.settings import (
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.versions.labels import GOOD, identity_labels
 from bridge.publish.vault_status.writer import StatusWriter
-from bridge.report.policy.rules import policy_hcl
 from bridge.servers.vault import Vault
 from bridge.sources.kv.metadata import parse_kv_metadata
 from bridge.sources.kv.source import KvPath
@@ -35,6 +34,7 @@ from tests.support.builders import (
     wanted,
     world_of,
 )
+from tests.support.policies import policy_hcl
 from tests.support.proxy import Proxy
 
 DOCUMENT = "bridge-status/default/secrets/db"

@@ -14,13 +14,13 @@ from bridge.model.vault.policy_rule import Rule
 from bridge.report.policy.hcl import InexpressiblePolicy, policy_text
 from bridge.report.policy.rules import (
     bridge_token_policies,
-    policy_hcl,
     setup_commands,
     setup_writes,
     source_rules,
 )
 from bridge.report.policy.script import setup_script
 from tests.docs.pages import tools
+from tests.support.policies import policy_hcl
 from tests.support.texts import QUICK, TEXT
 from tests.support.vault import VaultServer
 

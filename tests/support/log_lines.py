@@ -9,7 +9,7 @@ from typing import Any
 
 import fastjsonschema
 
-from bridge.report.log.schema import log_schema
+from tests.support.log_schema import log_schema
 
 Json = dict[str, Any]
 

@@ -1,4 +1,4 @@
-"""Builds a secret's ``Condition`` from its top-ranked finding and the facts that reports need."""
+"""Builds the condition of a secret and of each of its services, from their top-ranked findings."""
 
 from __future__ import annotations
 
@@ -7,33 +7,31 @@ from functools import lru_cache
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.deadlines import lease_conditions_of_removed_entry
+from bridge.decide.rollout.judging.records import last_rollout_event_at
 from bridge.decide.status.advice_facts import (
-    NO_ADVICE,
-    advice_facts,
     case_specific_advice,
-    unrevoked_credentials,
-)
-from bridge.decide.status.causes import (
     expiry_if_replacement_is_held,
     root_cause_of,
+    unrevoked_credentials,
+    with_advice_facts,
     with_causes_in_message,
 )
 from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.hand_made import hand_made_uses
 from bridge.decide.status.lost_tasks import outdated_tasks_on_down_nodes, with_lost_task_warning
-from bridge.decide.status.services import service_condition
-from bridge.decide.status.status_row import StatusRow
+from bridge.decide.status.status_row import ServiceOfSecret, StatusRow
 from bridge.decide.versions.content_age import oldest_running_content_date, oldest_running_version
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import freed_fields
 from bridge.model.cycle.actions import MintGeneration
-from bridge.model.cycle.conditions import Condition, ServiceCondition
-from bridge.model.cycle.findings import outranked_findings, top_ranked
+from bridge.model.cycle.conditions import Condition, ServiceCondition, ServiceFailure
+from bridge.model.cycle.findings import StatusFinding, outranked_findings, top_ranked
 from bridge.model.cycle.rollout import RolloutStatus
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.same_content import FreedFields
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.view import working_identities
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, Source
@@ -55,7 +53,7 @@ def build_condition(
         name, (service.name for service in row.services), context
     )
     services = tuple(
-        service_condition(
+        _service_condition(
             service, stored, context, status=rollouts.get(service.name), lost_tasks=lost_tasks
         )
         for service in findings.services
@@ -70,8 +68,7 @@ def build_condition(
     freed = _freed_values(target, findings, context) if target else []
     unused = [version for version, values in freed if values.is_whole]
     unused_numbers = _unused_version_numbers(unused, versions)
-    advice = NO_ADVICE if _needs_no_advice(row, reason, services) else advice_facts(row, swarm)
-    return Condition(
+    condition = Condition(
         name=name,
         state=shown.state,
         reason=reason,
@@ -93,7 +90,7 @@ def build_condition(
         hand_made=hand_made_uses(name, source, context),
         rotation=_name_of_latest_rotation(target, context.instance),
         created=oldest_running_content_date(versions, context.world, ageless_files),
-        changed=last_change_at(services, stored),
+        changed=_last_change_at(services, stored),
         overdue_at=row.age.overdue_at if row.age else None,
         overdue=row.is_overdue,
         leases=row.leases
@@ -102,12 +99,9 @@ def build_condition(
         has_lost_credential=row.has_service_with_lost_credential(),
         deadline=expiry_if_replacement_is_held(row, context),
         unrevoked=tuple(unrevoked_credentials(row.holds, swarm)),
-        pause=advice.pause,
-        held_by=advice.held_by,
-        futile_commands=advice.futile_commands,
-        configured=advice.existing_settings,
         own_steps=case_specific_advice(row, services, context),
     )
+    return with_advice_facts(condition, row, swarm)
 
 
 def _source_of(
@@ -121,18 +115,7 @@ def _source_of(
     return folders[0] if len(folders) == 1 else None  # trees may share a pattern
 
 
-def _needs_no_advice(row: StatusRow, reason: Reason, services: Iterable[ServiceCondition]) -> bool:
-    """Return whether a secret is so healthy that an operator needs no advice about it.
-
-    The secret and all its services must be up to date, and it must have no lease and be within
-    ``max_age``. This is true of most secrets, and saves computing their ``advice_facts`` in every
-    cycle.
-    """
-    reasons = {reason, *(service.reason for service in services)}
-    return reasons == {Reason.UP_TO_DATE} and not (row.is_overdue or row.leases)
-
-
-def last_change_at(
+def _last_change_at(
     services: Iterable[ServiceCondition], versions: Iterable[SecretVersion]
 ) -> float | None:
     """Return the time of a secret's latest change; None if none is known.
@@ -155,12 +138,6 @@ def _version_numbers(
     """
     numbers = [version.identity.version for version in reversed(versions)]
     return _shared_tuple(*(dict.fromkeys(numbers) if target else sorted(numbers)))
-
-
-@lru_cache(maxsize=256)
-def _shared_tuple(*numbers: int) -> tuple[int, ...]:
-    """Return one tuple for equal numbers: thousands of secrets have the same few versions."""
-    return numbers
 
 
 def _freed_values(
@@ -253,3 +230,87 @@ def _name_of_latest_rotation(target: SecretTarget | None, instance: str) -> str:
     if target.current and (newest is None or target.current > newest.identity):
         return rotation_name(instance, name, target.current)  # it is not mirrored yet
     return newest.rotation if newest else ""
+
+
+def _service_condition(
+    service_row: ServiceOfSecret,
+    versions: Sequence[SecretVersion],
+    context: Context,
+    *,
+    status: RolloutStatus | None,
+    lost_tasks: Iterable[Task],
+) -> ServiceCondition:
+    """Return a service's condition: its top-ranked finding, its task counts and its rollout phase.
+
+    Args:
+        lost_tasks: The tasks of any service that may run a former version on a lost node.
+    """
+    shown = top_ranked(service_row.findings)
+    service = context.swarm.service_by_name.get(service_row.name)
+    own_lost_tasks = [task for task in lost_tasks if service and task.service_id == service.id]
+    reason, message = with_lost_task_warning(shown, own_lost_tasks, context.swarm)
+    in_spec = service.secret_ids if service else ()
+    names = (
+        v.name for v in versions if v.id in in_spec and v.identity.version == service_row.version
+    )
+    return ServiceCondition(
+        name=service_row.name,
+        version=service_row.version,
+        state=shown.state,
+        reason=reason,
+        message=message,
+        tasks=_task_counts(service_row, shown, service, versions, context) if service else None,
+        changed=last_rollout_event_at(service, versions) if service else None,
+        asked_by=service_row.asked_by,
+        phase=status.phase if status else None,
+        is_named=shown.is_named,
+        steps=shown.steps,
+        outranked=tuple(outranked_findings(service_row.findings, shown)),
+        hidden_failure=_failure_not_shown_in_status(service_row, shown, status),
+        version_name=next(names, None),
+    )
+
+
+def _task_counts(
+    service_row: ServiceOfSecret,
+    shown: StatusFinding,
+    service: Service,
+    versions: Sequence[SecretVersion],
+    context: Context,
+) -> tuple[int, int]:
+    """Return how many tasks run with the version in a service's spec, and how many should."""
+    version_ids = service.secret_ids.intersection(version.id for version in versions)
+    # A service on a hand-made secret has no version to count, and 0/2 would read as an outage.
+    is_on_hand_made = shown.reason == Reason.HAND_MADE_IN_USE and service_row.version is None
+    running = context.health_of(service).running if version_ids or is_on_hand_made else ()
+    ready = sum(version_ids <= task.secret_ids for task in running)
+    return _shared_pair(ready, service.desired_tasks)
+
+
+def _failure_not_shown_in_status(
+    service_row: ServiceOfSecret, shown: StatusFinding, status: RolloutStatus | None
+) -> ServiceFailure | None:
+    """Return a service's failure if its status shows something else, such as a running update.
+
+    The result is None if the service has not failed, or if its status is ``Degraded`` anyway.
+    """
+    if shown.state == State.DEGRADED:
+        return None
+    if status and shown.secret in status.failures:
+        return ServiceFailure(status.failures[shown.secret], "it has to leave a failed version")
+    for finding in outranked_findings(service_row.findings, shown):
+        if finding.state == State.DEGRADED and finding.reason == Reason.SERVICE_UNHEALTHY:
+            return ServiceFailure(finding.reason, finding.message)
+    return None
+
+
+@lru_cache(maxsize=256)
+def _shared_tuple(*numbers: int) -> tuple[int, ...]:
+    """Return one tuple for equal numbers: thousands of secrets have the same few versions."""
+    return numbers
+
+
+@lru_cache(maxsize=1024)
+def _shared_pair(ready: int, desired: int) -> tuple[int, int]:
+    """Return one pair for equal counts of tasks, which thousands of services have."""
+    return ready, desired

@@ -7,12 +7,14 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import STATE_LOST_MESSAGE, Context
 from bridge.decide.credentials.deadlines import finding_for_expiry_alarm
+from bridge.decide.decision import Decision
 from bridge.decide.inputs.trees import is_about_empty_tree
 from bridge.decide.status.refusals import (
     hold_for_refused_write,
     refused_write_blocking_next_version,
 )
 from bridge.decide.status.status_row import ServiceOfSecret, StatusRow
+from bridge.decide.versions.notices import removal_notices
 from bridge.decide.versions.prune import why_still_needed
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.conditions import Hold
@@ -21,7 +23,7 @@ from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason, ReasonFamily, State
 from bridge.model.stored.refusals import RefusedWrite
 from bridge.model.stored.requests import RequestCommand, pause_of
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import group_by_key
 
 _RANKS_OF_NON_BLOCKING_HOLDS = {
     Reason.RELEASE_ROLLED_BACK: (Rank.RELEASE_LOST, Rank.SERVICE_LOST_RELEASE),
@@ -184,8 +186,15 @@ def _version_findings(row: StatusRow, context: Context) -> Iterator[StatusFindin
             reason=target.create.reason,
             message=target.create.why,
         )
-    elif failure := _failure_on_removed_service(target, context.swarm):
-        yield failure
+    elif target.versions and not target.versions[0].rolled_back:
+        # No service is left to report a failure on one that has since been removed.
+        failures = (
+            failure_of(target.versions[0], service_id, context.swarm)
+            for service_id in target.versions[0].failed_service_ids
+        )
+        if failure := next((each for each in failures if each.is_service_removed), None):
+            hold = Hold(secret=row.name, reason=Reason.ROLL_FAILED, message=failure.sentence())
+            yield hold.as_finding(Rank.FAILED_ON_REMOVED, State.DEGRADED)
 
     # These hold the next rollout, whether or not one is due.
     if pause := pause_of(context.swarm.pauses, row.name):
@@ -218,24 +227,6 @@ def holds_on_all_secrets(context: Context) -> dict[Rank, Hold]:
     return holds
 
 
-def _failure_on_removed_service(target: SecretTarget, swarm: SwarmView) -> StatusFinding | None:
-    """Return a finding if the newest version failed on a service that has since been removed."""
-    newest = target.versions[0] if target.versions else None
-    if newest is None or newest.rolled_back:
-        return None
-    for service_id in newest.failed_service_ids:
-        failure = failure_of(newest, service_id, swarm)
-        if failure.is_service_removed:
-            return StatusFinding(
-                rank=Rank.FAILED_ON_REMOVED,
-                secret=target.secret.name,
-                state=State.DEGRADED,
-                reason=Reason.ROLL_FAILED,
-                message=failure.sentence(),
-            )
-    return None
-
-
 def _unconfigured_secret_hold(name: str, context: Context) -> Hold:
     """Return the hold for a secret that is no longer configured.
 
@@ -252,3 +243,65 @@ def _unconfigured_secret_hold(name: str, context: Context) -> Hold:
     if not used and any(tree.could_produce_name(name) for tree in context.desired.trees):
         why = "no service asks for it or refers to it any more"
     return Hold(secret=name, reason=Reason.UNMAPPED, message=f"{why}; its versions are kept")
+
+
+_RANK_BY_WARNING = {
+    Reason.OVERDUE: Rank.OVERDUE,
+    Reason.LEASE_UNSTABLE: Rank.LEASE_UNSTABLE,
+    Reason.CONTENT_CHANGED: Rank.CONTENT_CHANGED,
+    Reason.CONTENT_DAMAGED: Rank.CONTENT_DAMAGED,
+}
+"""The notices that a status shows. Others are only for the log, or belong to one service."""
+
+
+def non_rollout_findings(
+    targets: Sequence[SecretTarget],
+    context: Context,
+    *,
+    decision: Decision,
+    leases: Decision,
+    aliases: Decision,
+) -> Iterator[StatusFinding]:
+    """Yield the status findings that come from leases, aliases and warnings, and not from rollouts.
+
+    Args:
+        decision: Everything that this cycle has decided, including ``leases`` and ``aliases``.
+        leases: The part of the decision that renews and revokes credentials.
+        aliases: The part of the decision that switches aliases.
+    """
+    for hold in leases.holds:
+        # Skip unconfigured secrets: they get an expiry alarm if a service is in danger.
+        if hold.secret not in context.unconfigured_versions:
+            yield hold.as_finding(Rank.LEASE_HELD, State.HELD)
+    for hold in aliases.holds:
+        yield hold.as_finding(Rank.ALIAS_BEHIND)
+    for hold in reversed(decision.holds):  # the newest generation first
+        if hold.reason == Reason.REVOCATION_FAILED:
+            yield hold.as_finding(Rank.UNREVOKED, State.HELD)
+        elif hold.reason == Reason.WISH_REFUSED:
+            yield hold.as_finding(Rank.REQUEST_REFUSED, State.SYNCED)
+    for notice in reversed(aliases.notices):
+        yield notice.as_finding(Rank.ALIAS_WARNING, State.SYNCED)
+    yield from _warnings(targets, decision.notices, context)
+
+
+def _warnings(
+    targets: Sequence[SecretTarget], notices: Sequence[Hold], context: Context
+) -> Iterator[StatusFinding]:
+    for notice in notices:
+        if notice.reason in _RANK_BY_WARNING:
+            yield notice.as_finding(_RANK_BY_WARNING[notice.reason], State.SYNCED)
+    # One deploy usually hits several services, and the warning names them all.
+    deploys = group_by_key(
+        (n.secret, n.message) for n in notices if n.reason == Reason.STALE_DEPLOY
+    )
+    for name, messages in deploys.items():
+        notice = Hold(secret=name, reason=Reason.STALE_DEPLOY, message="; ".join(messages))
+        yield notice.as_finding(Rank.STALE_DEPLOY, State.SYNCED)
+    for notice in removal_notices(targets).values():
+        yield notice.as_finding(Rank.VERSION_REMOVED, State.SYNCED)
+    # The name that a tree derives from one of its paths may be that of another secret.
+    names = {target.secret.name for target in targets}
+    for hold in reversed(context.unmet):
+        if hold.secret in names and not hold.service:
+            yield hold.as_finding(Rank.NAME_CLASH, State.SYNCED)

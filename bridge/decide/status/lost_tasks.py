@@ -12,7 +12,7 @@ from bridge.decide.context import Context
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.reasons import Reason, State
 from bridge.model.swarm.service import Task
-from bridge.model.swarm.view import SwarmView, group_by_key
+from bridge.model.swarm.view import SwarmView
 
 _MAX_TASKS_IN_MESSAGE = 10
 """Most tasks that a message lists for one node."""
@@ -53,25 +53,20 @@ def with_lost_task_warning(
     """
     if not tasks or shown.state != State.SYNCED:
         return shown.reason, shown.message
-    by_node = group_by_key((swarm.node_names.get(task.node, task.node), task) for task in tasks)
-    warnings: list[str] = [
-        _warning_about_down_node(node, by_node[node], swarm) for node in sorted(by_node)
-    ]
+    by_node: dict[str, list[str]] = {}
+    for task in tasks:
+        service = swarm.service_by_id.get(task.service_id)
+        name = service.name if service else "a removed service"
+        node = swarm.node_names.get(task.node, task.node)
+        by_node.setdefault(node, []).append(f"task {task.id[:_SHORT_ID_LENGTH]} of {name}")
+    warnings = []
+    for node, names in sorted(by_node.items()):
+        listed = ", ".join(sorted(names)[:_MAX_TASKS_IN_MESSAGE])
+        if len(names) > _MAX_TASKS_IN_MESSAGE:
+            listed += f" and {len(names) - _MAX_TASKS_IN_MESSAGE} more"
+        warnings.append(
+            f"{listed} may still run a former version on the node {node}, which is down"
+        )
     message = "; ".join(filter(None, (shown.message, *warnings)))
     reason = Reason.NODE_LOST if shown.reason == Reason.UP_TO_DATE else shown.reason
     return reason, message
-
-
-def _warning_about_down_node(node: str, tasks: Sequence[Task], swarm: SwarmView) -> str:
-    names = sorted(
-        f"task {task.id[:_SHORT_ID_LENGTH]} of {_service_name(task, swarm)}" for task in tasks
-    )
-    listed = ", ".join(names[:_MAX_TASKS_IN_MESSAGE])
-    if len(names) > _MAX_TASKS_IN_MESSAGE:
-        listed += f" and {len(names) - _MAX_TASKS_IN_MESSAGE} more"
-    return f"{listed} may still run a former version on the node {node}, which is down"
-
-
-def _service_name(task: Task, swarm: SwarmView) -> str:
-    service = swarm.service_by_id.get(task.service_id)
-    return service.name if service else "a removed service"

@@ -1,19 +1,23 @@
-"""Lets commands such as `status` report the writes that Vault or Docker refuses to the leader.
+"""Lets commands such as `status` report the errors of Vault and Docker that only the leader sees.
 
 When a server refuses an action, the leader keeps a backoff in its memory and tries again later.
 Commands run in their own processes, so `status` would show that change as in progress for ever.
 The leader therefore stores one ``RefusedWrite`` for each such secret in the state config.
 
-``refused_writes_to_store`` chooses what the leader stores. The other public functions read it back.
+Nor has `status` a Vault login. It learns from the leader's heartbeat that a path is missing or
+forbidden, or that its value is unusable. The heartbeat is a label, so that list has a limit.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import islice
 
 from bridge.decide.context import Context
+from bridge.decide.inputs.trees import tree_that_provides_secret
 from bridge.decide.versions.adoption import is_adoption_refused_by_guard
+from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Step
 from bridge.model.cycle.actions import (
     Chain,
@@ -26,15 +30,18 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.reasons import OUTAGE_REASONS, Reason
 from bridge.model.stored.refusals import RefusedWrite
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
+from bridge.model.vault.view import ALL_SECRETS, Unusable, VaultErrors, advice_for_vault_error
+from bridge.model.versions.documents import Unreadable
 
 TRANSIENT_FAILURES_TO_STORE = 4
 """Consecutive failures after which even a transient error is stored: somebody may have to act."""
 
 
 def refused_writes_to_store(
-    names: frozenset[str], chains: Iterable[Chain], context: Context, holds: Iterable[Hold] = ()
+    names: frozenset[str], chains: Sequence[Chain], context: Context, holds: Iterable[Hold]
 ) -> Mapping[str, RefusedWrite]:
     """Return the writes that Vault or Docker keeps refusing, by secret name, for the state config.
 
@@ -48,8 +55,6 @@ def refused_writes_to_store(
         holds: This cycle's holds. If a ``RevocationFailed`` hold names a cause, it is stored as a
             refused write too.
     """
-    chains = tuple(chains)
-
     # Collect what is refused now. A failed revocation yields to a refusal that delays a version.
     unrevoked = [hold for hold in holds if hold.reason == Reason.REVOCATION_FAILED and hold.cause]
     refused = {hold.secret: RefusedWrite(hold.reason, hold.message, "", ()) for hold in unrevoked}
@@ -178,3 +183,68 @@ def refused_write_blocking_next_version(name: str, swarm: SwarmView) -> RefusedW
     """
     refusal = swarm.refusals.get(name)
     return refusal if refusal and refusal.reason != Reason.REVOCATION_FAILED else None
+
+
+MAX_PUBLISHED_ERRORS = 200
+"""Most secrets that the leader's heartbeat lists one by one; about 30 kB."""
+
+MAX_PUBLISHED_TEXT_LENGTH = 400
+"""Longest name or message in the heartbeat for a requested name that has no secret."""
+
+
+def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -> VaultErrors:
+    """Return the errors that keep secrets from using their values in Vault, by secret name.
+
+    The leader publishes them in its heartbeat, for commands that do not ask Vault. The heartbeat's
+    size is limited, so the configured secrets come first. The remaining room goes to names that a
+    tree or a service's label asks for, but for which there is no secret.
+
+    If Vault as a whole is unreachable, or if there are too many errors, a single error stands for
+    all secrets.
+    """
+    # The configured secrets come first.
+    errors: dict[str, Unreadable] = {}
+    for target in targets:
+        if target.hold is None or target.hold.waits:
+            continue  # nothing is wrong, or the hold ends by itself
+        document = context.vault.paths.get(target.secret.source)
+        if isinstance(document, Unreadable) and document.everywhere:
+            return {ALL_SECRETS: replace(document, retry_after=0.0)}
+        # The hold's own message may name the time of the next read, which changes each time.
+        message = document.message if isinstance(document, Unreadable) else target.hold.message
+        errors[target.secret.name] = Unusable(
+            target.hold.reason, message, version=target.vault_version, steps=target.hold.steps
+        )
+    if len(errors) > MAX_PUBLISHED_ERRORS:
+        first = next(iter(errors.values()))
+        message = f"{first.message}, and {len(errors)} more"
+        return {ALL_SECRETS: Unusable(first.reason, message, steps=advice_for_vault_error(first))}
+
+    # Unresolved names from trees and service labels take the room that is left.
+    configured = {target.secret.name for target in targets}
+    for hold in context.unmet:
+        if hold.waits or hold.secret in configured:
+            continue
+        # Paths in Vault and labels of services may be of any length, and the heartbeat may not.
+        if len(hold.secret) <= MAX_PUBLISHED_TEXT_LENGTH and len(errors) < MAX_PUBLISHED_ERRORS:
+            errors[hold.secret] = Unreadable(hold.reason, hold.message[:MAX_PUBLISHED_TEXT_LENGTH])
+
+    # So do the former secrets of trees.
+    for name in islice(_secrets_deleted_from_trees(context), MAX_PUBLISHED_ERRORS - len(errors)):
+        errors.setdefault(name, Unreadable(Reason.UNMAPPED, "its path is deleted"))
+    return errors
+
+
+def _secrets_deleted_from_trees(context: Context) -> Iterator[str]:
+    """Yield the names of the secrets whose path was deleted from a tree.
+
+    Commands such as `status` do not ask Vault, and would assume that these secrets still exist.
+    A secret is included only if it has an alias, or if its tree mirrors all its paths.
+    """
+    swarm = context.swarm
+    for name, versions in sorted(context.unconfigured_versions.items()):
+        tree = tree_that_provides_secret(name, versions[0].identity.source, context.desired.trees)
+        if tree is None or swarm.pending_request(RequestCommand.FORGET, name):
+            continue
+        if tree.mirror_all or swarm.aliases_of(context.instance, name):
+            yield name

@@ -11,16 +11,21 @@ from bridge.decide.credentials.deadlines import (
     services_at_risk_in_vault_outage,
     with_expiry_added_to_outage_message,
 )
-from bridge.decide.credentials.generations import Generations, LeaseDecision, generations_by_name
+from bridge.decide.credentials.generations import Generations, LeaseDecision
 from bridge.decide.credentials.stage import GenerationStage
-from bridge.decide.decision import EMPTY_DECISION, Decision
+from bridge.decide.decision import Decision
 from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.status.conditions import build_condition
-from bridge.decide.status.findings import SecretFindings, findings_of, holds_on_all_secrets
-from bridge.decide.status.other_findings import non_rollout_findings
+from bridge.decide.status.findings import (
+    SecretFindings,
+    findings_of,
+    holds_on_all_secrets,
+    non_rollout_findings,
+)
 from bridge.decide.status.refusals import (
     holds_for_stored_revocation_failures,
     refused_writes_to_store,
+    vault_errors_to_publish,
 )
 from bridge.decide.status.status_row import (
     StatusRow,
@@ -28,7 +33,6 @@ from bridge.decide.status.status_row import (
     services_unable_to_get_secret,
     with_services_on_hand_made_secret,
 )
-from bridge.decide.status.vault_errors import vault_errors_to_publish
 from bridge.decide.versions.choose import VersionDecision
 from bridge.decide.versions.content_age import MaxAgeDeadline, max_age_deadline_of
 from bridge.decide.versions.notices import (
@@ -52,16 +56,18 @@ def assemble_plan(
     credentials: LeaseDecision,
     context: Context,
     *,
-    aliases: Decision = EMPTY_DECISION,
-    generations: Generations | None = None,
-    deadlines: Sequence[CredentialDeadline] = (),
+    aliases: Decision,
+    generations: Generations,
+    deadlines: Sequence[CredentialDeadline],
 ) -> Plan:
     """Combine all parts of a cycle's decision into its plan, with a condition for each secret."""
-    if generations is None:
-        generations = generations_by_name(context)
     wanted = decision.chains
     targets = versions.targets
-    ages = _max_age_deadlines(targets, context)
+    ages = {
+        target.secret.name: age
+        for target in targets
+        if (age := max_age_deadline_of(target, context.world, context.now))
+    }
     overdue = [age.notice for age in ages.values() if age.notice]
     decision = replace(
         decision,
@@ -255,14 +261,3 @@ def _is_work_in_progress(
     if any(backoff.passes for backoff in waiting):
         return True
     return any(s.is_rolling for c in conditions for s in c.services)
-
-
-def _max_age_deadlines(
-    targets: Iterable[SecretTarget], context: Context
-) -> dict[str, MaxAgeDeadline]:
-    """Return the ``max_age`` deadline of each secret that has one, by secret name."""
-    return {
-        target.secret.name: age
-        for target in targets
-        if (age := max_age_deadline_of(target, context.world, context.now))
-    }

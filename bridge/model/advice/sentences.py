@@ -35,9 +35,16 @@ def step_sentence_with_command(step: Step, name: str, service: str) -> str:
     """Return one step as a sentence, with the shell command or configuration key that it needs."""
     match step.action:
         case Command() as command:
-            return step_sentence(step, _command_line(command, name))
-        case Shell(words):
-            line = encode.shell(*(service if w == SERVICE and service else w for w in words))
+            words = ["vault-bridge", command.name]
+            if not command.for_all:
+                words += command.secrets or [name]
+            if command.to is not None:
+                words += ["--to", str(command.to)]
+            if command.flag:
+                words.append(f"--{command.flag}")
+            return step_sentence(step, encode.shell(*words))
+        case Shell() as shell:
+            line = encode.shell(*(service if w == SERVICE and service else w for w in shell.words))
             return step_sentence(step, line)
         case Setting(key, value):
             return step_sentence(step, f"{key}: {value}" if value else key)
@@ -65,14 +72,3 @@ def step_sentence(step: Step, code: str | None = None, *, suffix: str = "") -> s
     if step.page:
         text += f" (docs/{step.page.partition('#')[0]})"
     return text
-
-
-def _command_line(command: Command, name: str) -> str:
-    words = ["vault-bridge", command.name]
-    if not command.for_all:
-        words += command.secrets or [name]
-    if command.to is not None:
-        words += ["--to", str(command.to)]
-    if command.flag:
-        words.append(f"--{command.flag}")
-    return encode.shell(*words)

@@ -3,13 +3,52 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from enum import Enum
 from typing import Literal
 
-from bridge.model.advice.traits import SourceTrait, traits_of_source_type
 from bridge.model.reasons import Owner, Reason
+from bridge.model.versions.source import source_type
 
 SERVICE = "SERVICE"
 """The placeholder for the affected service's name in a shell command."""
+
+
+class SourceTrait(Enum):
+    """A property that a secret's source must have for a step to apply.
+
+    Each value describes the sources that have the property.
+    """
+
+    WRITTEN = "written secrets"
+    PLAIN = "written secrets without a lease"
+    PIPELINE = "a pipeline's leases"
+    ISSUED = "issued credentials"
+    REVOCABLE = "issued leases and certificates"
+    DATABASE_USER = "leased database users"
+    OTHER_LEASE = "other leases"
+    ROTATED = "static roles"
+    CERTIFICATE = "certificates"
+
+
+def traits_of_source_type(kind: str) -> set[SourceTrait]:
+    """Return the traits of a source type such as ``kv``; an empty set if the type is unknown."""
+    if not kind:
+        # a row without a secret, such as a tree's path
+        return {SourceTrait.WRITTEN, SourceTrait.PLAIN}
+    source = source_type(kind.removesuffix(".lease"))
+    if source is None:
+        return set()
+    if kind.endswith(".lease"):
+        return {SourceTrait.WRITTEN, SourceTrait.PIPELINE, SourceTrait.DATABASE_USER}
+    if not source.leased:
+        return {SourceTrait.WRITTEN, SourceTrait.PLAIN}
+    if source.has_fixed_expiry:
+        return {SourceTrait.ISSUED, SourceTrait.REVOCABLE, SourceTrait.CERTIFICATE}
+    if not source.has_lease:
+        return {SourceTrait.ISSUED, SourceTrait.ROTATED}
+    if "username" in (source.paired_fields or ()):
+        return {SourceTrait.ISSUED, SourceTrait.REVOCABLE, SourceTrait.DATABASE_USER}
+    return {SourceTrait.ISSUED, SourceTrait.REVOCABLE, SourceTrait.OTHER_LEASE}
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,8 +9,7 @@ from dataclasses import fields
 from typing import Any, get_args
 
 from bridge.errors import PARSE_ERRORS
-from bridge.model.advice.step import Step, StepAction, Steps
-from bridge.model.advice.traits import SourceTrait
+from bridge.model.advice.step import SourceTrait, Step, StepAction, Steps
 from bridge.model.reasons import Owner
 
 _ACTIONS = {action.__name__: action for action in get_args(StepAction)}

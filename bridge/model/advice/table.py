@@ -19,13 +19,13 @@ from bridge.model.advice.step import (
     ReplaceIssuer,
     Setting,
     Shell,
+    SourceTrait,
     Step,
     Steps,
     Undelete,
     Wait,
     Write,
 )
-from bridge.model.advice.traits import SourceTrait
 from bridge.model.reasons import Owner, Reason
 
 _vault_admin_step = partial(Step, by=Owner.VAULT)
@@ -98,7 +98,50 @@ def rollback_to_withheld_step(docker_name: str) -> Step:
     return Step(f"return to {docker_name}", Command("rollback", to=docker_name), when=when)
 
 
-_STEPS_FOR_WRITERS: Mapping[Reason, Steps] = {
+def failed_revocation_steps(user: str = "USER", lease: tuple[str, ...] = ("LEASE",)) -> Steps:
+    """Return the advice for a credential that the bridge could not revoke (``RevocationFailed``).
+
+    Args:
+        user: The database user to lock.
+        lease: The arguments that name the lease for ``vault lease revoke``.
+    """
+    revoke = Shell(("vault", "lease", "revoke", "-sync", *lease))
+    return (
+        _writer_step(f"lock the user {user} in the database now", needs=SourceTrait.DATABASE_USER),
+        _writer_step("end its sessions", needs=SourceTrait.DATABASE_USER, then=True),
+        _writer_step(
+            "hand over what it owns, or correct the role's `revocation_statements`, and revoke it",
+            revoke,
+            needs=SourceTrait.DATABASE_USER,
+            then=True,
+            page=f"{_DATABASE_HOW_TO}#when-something-fails",
+        ),
+        _writer_step("disable the credential where it is accepted", needs=SourceTrait.OTHER_LEASE),
+        _writer_step(
+            "correct what keeps Vault from revoking it; this shows the error",
+            revoke,
+            needs=SourceTrait.OTHER_LEASE,
+            then=True,
+        ),
+        _writer_step(
+            f"give the user {user} another password in the database, and end its sessions",
+            when="the password has leaked",
+            needs=SourceTrait.ROTATED,
+        ),
+        _writer_step(
+            "correct what keeps Vault from rotating the role; the bridge tries again",
+            needs=SourceTrait.ROTATED,
+            then=True,
+        ),
+        _writer_step(
+            "correct what the message names; the revocation is tried again",
+            needs=SourceTrait.CERTIFICATE,
+        ),
+    )
+
+
+USUAL_STEPS: Mapping[Reason, Steps] = {
+    # --- for whoever writes the value -------------------------------------------------------------
     Reason.ROLL_FAILED: (
         Step(
             "read the service's log",
@@ -184,9 +227,7 @@ _STEPS_FOR_WRITERS: Mapping[Reason, Steps] = {
         Step("write a smaller value", Write(corrects=True)),
         Step("split it into several secrets"),
     ),
-}
-
-_STEPS_FOR_VAULT_ADMINS: Mapping[Reason, Steps] = {
+    # --- for Vault's administrators ---------------------------------------------------------------
     Reason.VAULT_UNREACHABLE: (
         _vault_admin_step("unseal Vault", when="it is sealed"),
         Step("check `vault.address` and the network", when="it does not answer"),
@@ -290,52 +331,8 @@ _STEPS_FOR_VAULT_ADMINS: Mapping[Reason, Steps] = {
         _vault_admin_step("give the role a valid issuer", ReplaceIssuer()),
         _vault_admin_step("correct the clock or the role", when="the message names one"),
     ),
-}
-
-
-def failed_revocation_steps(user: str = "USER", lease: tuple[str, ...] = ("LEASE",)) -> Steps:
-    """Return the advice for a credential that the bridge could not revoke (``RevocationFailed``).
-
-    Args:
-        user: The database user to lock.
-        lease: The arguments that name the lease for ``vault lease revoke``.
-    """
-    revoke = Shell(("vault", "lease", "revoke", "-sync", *lease))
-    return (
-        _writer_step(f"lock the user {user} in the database now", needs=SourceTrait.DATABASE_USER),
-        _writer_step("end its sessions", needs=SourceTrait.DATABASE_USER, then=True),
-        _writer_step(
-            "hand over what it owns, or correct the role's `revocation_statements`, and revoke it",
-            revoke,
-            needs=SourceTrait.DATABASE_USER,
-            then=True,
-            page=f"{_DATABASE_HOW_TO}#when-something-fails",
-        ),
-        _writer_step("disable the credential where it is accepted", needs=SourceTrait.OTHER_LEASE),
-        _writer_step(
-            "correct what keeps Vault from revoking it; this shows the error",
-            revoke,
-            needs=SourceTrait.OTHER_LEASE,
-            then=True,
-        ),
-        _writer_step(
-            f"give the user {user} another password in the database, and end its sessions",
-            when="the password has leaked",
-            needs=SourceTrait.ROTATED,
-        ),
-        _writer_step(
-            "correct what keeps Vault from rotating the role; the bridge tries again",
-            needs=SourceTrait.ROTATED,
-            then=True,
-        ),
-        _writer_step(
-            "correct what the message names; the revocation is tried again",
-            needs=SourceTrait.CERTIFICATE,
-        ),
-    )
-
-
-_STEPS_FOR_SERVICE_OWNERS: Mapping[Reason, Steps] = {
+    Reason.REVOCATION_FAILED: failed_revocation_steps(),
+    # --- for the owners of services ---------------------------------------------------------------
     Reason.SERVICE_UNHEALTHY: (
         Step("inspect the service", _TASKS),
         Step("read its log", _LOGS, then=True),
@@ -418,9 +415,7 @@ _STEPS_FOR_SERVICE_OWNERS: Mapping[Reason, Steps] = {
         ),
     ),
     Reason.LABEL_MISTAKEN: (Step("correct the service's label"),),
-}
-
-_STEPS_FOR_OPERATORS: Mapping[Reason, Steps] = {
+    # --- for the bridge's operators ---------------------------------------------------------------
     Reason.NO_BRIDGE: (
         Step("make the changes once", _bridge_command("sync")),
         Step("start a bridge", _bridge_command("run")),
@@ -557,14 +552,6 @@ _STEPS_FOR_OPERATORS: Mapping[Reason, Steps] = {
             " every 5 s"
         ),
     ),
-}
-
-USUAL_STEPS: Mapping[Reason, Steps] = {
-    **_STEPS_FOR_WRITERS,
-    **_STEPS_FOR_VAULT_ADMINS,
-    Reason.REVOCATION_FAILED: failed_revocation_steps(),
-    **_STEPS_FOR_SERVICE_OWNERS,
-    **_STEPS_FOR_OPERATORS,
 }
 """The usual steps by reason.
 

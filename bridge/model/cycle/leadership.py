@@ -111,14 +111,11 @@ class LeaderLeaseHolder:
         try:
             raw = json.loads(labels[HOLDER_LABEL])
             required = {key: str(raw[key]) for key in _KEYS}
-            container = str(raw.get("container", ""))
-            errors = read_vault_errors(labels.get(VAULT_ERRORS_LABEL, "{}"))
-            period = float(raw.get("watch_period", 0.0))
             holder = cls(
                 **required,
-                container=container,
-                vault_errors=errors,
-                watch_period=period,
+                container=str(raw.get("container", "")),
+                vault_errors=read_vault_errors(labels.get(VAULT_ERRORS_LABEL, "{}")),
+                watch_period=float(raw.get("watch_period", 0.0)),
                 has_exited=False,
                 unchecked=_read_why_credentials_are_unchecked(raw.get("unchecked")),
             )

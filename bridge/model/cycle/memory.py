@@ -229,11 +229,7 @@ class Memory:
     ) -> dict[tuple[str, float], float]:
         """Convert the times of many events to this process's clock, keyed by object id and time."""
         # Not by calling ``event_time``: this runs for every dated label in every cycle.
-        times = {}
-        for event in events:
-            _, date = event
-            times[event] = self.dates.get(event, min(date, now))
-        return times
+        return {event: self.dates.get(event, min(event[1], now)) for event in events}
 
     def first_observed_at(self, owner: str, now: float, date: float = 0.0) -> float:
         """Return when this process first saw a Docker secret, task or service update.
@@ -245,31 +241,26 @@ class Memory:
 
     def shifted(self, by: float) -> Memory:
         """Return a copy with ``by`` seconds added to all times, after the clock has jumped."""
-        shifted_sightings = {
-            name: (identity, time + by) for name, (identity, time) in self.first_observed.items()
-        }
-        rolls = {}
-        for key, times in self.rolls.items():
-            rolls[key] = tuple(time + by for time in times)
-        return Memory(
-            first_observed=shifted_sightings,
+        return replace(
+            self,
+            first_observed={
+                name: (identity, time + by)
+                for name, (identity, time) in self.first_observed.items()
+            },
             watches=_shifted_records(self.watches, by),
-            verdicts=self.verdicts,
             backoffs=_shifted_records(self.backoffs, by),
-            rolls=rolls,
+            rolls={key: tuple(time + by for time in times) for key, times in self.rolls.items()},
             pending_confirmations=_shifted_records(self.pending_confirmations, by),
             vanished=_shift_times(self.vanished, by),
             dates=_shift_times(self.dates, by),
             met=_shift_times(self.met, by),
             trials=_shifted_records(self.trials, by),
-            start_delays=self.start_delays,
-            values=self.values,
-            lives={key: life.shifted(by) for key, life in self.lives.items()},
+            lives=_shifted_records(self.lives, by),
         )
 
 
 _Key = TypeVar("_Key")
-_Record = TypeVar("_Record", TaskWatch, TimeOnAliasedVersion, Backoff, PendingConfirmation)
+_Record = TypeVar("_Record", TaskWatch, TimeOnAliasedVersion, Backoff, PendingConfirmation, Life)
 
 
 def _shift_times(times: Mapping[_Key, float], seconds: float) -> dict[_Key, float]:

@@ -9,7 +9,7 @@ so a new one is not a difference: it is left for a later run.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -102,8 +102,17 @@ class PlanFile:
             current = now.by_name.get(key)
             if current is None:
                 lines.append(f"no longer due: {planned}")
-            else:
-                lines.extend(_differences_from_planned_change(planned, current))
+            elif planned.id != current.id:
+                lines.append(f"{planned.name} was removed and recreated")
+            elif planned.moves != current.moves:
+                lines.append(
+                    f"{planned.name}: planned {planned.summary}, due now {current.summary}"
+                )
+            elif (planned.version, planned.created) != (current.version, current.created):
+                lines.append(f"{planned.name}: the version in Vault was written again")
+            elif planned.index != current.index:
+                indices = f"version index {planned.index}, now {current.index}"
+                lines.append(f"the service {planned.name} was updated since ({indices})")
         for key, current in now.by_name.items():
             if key not in self.by_name and current.kind not in _TIME_DRIVEN:
                 lines.append(f"due now and not in the plan: {current}")
@@ -162,21 +171,3 @@ def _read_change(raw: Mapping[str, Any]) -> PlannedChange:
         moves=tuple((str(a), str(b), str(c)) for a, b, c in raw["moves"]),
         summary=str(raw["summary"]),
     )
-
-
-def _differences_from_planned_change(
-    planned: PlannedChange, current: PlannedChange
-) -> Iterator[str]:
-    """Yield a message if a change in the plan file differs from the change that is due now.
-
-    Both changes concern the same service or Docker secret. Only the first difference is described.
-    """
-    if planned.id != current.id:
-        yield f"{planned.name} was removed and recreated"
-    elif planned.moves != current.moves:
-        yield f"{planned.name}: planned {planned.summary}, due now {current.summary}"
-    elif (planned.version, planned.created) != (current.version, current.created):
-        yield f"{planned.name}: the version in Vault was written again"
-    elif planned.index != current.index:
-        indices = f"version index {planned.index}, now {current.index}"
-        yield f"the service {planned.name} was updated since ({indices})"

@@ -31,12 +31,6 @@ from bridge.model.versions.source import Source
 
 Json = dict[str, Any]
 
-_PLAIN_TYPES = {
-    value_type.__name__: value_type
-    for value_type in (RoleDocument, IssuerDocument, Unreadable, Life, Gone, Unknown)
-}
-"""The types whose fields are all JSON values or a ``Reason``, by class name."""
-
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
@@ -94,10 +88,9 @@ def write_memory(memory: Memory) -> Json:
     Without them, a command would doubt what the bridge has confirmed, and announce actions that
     have already failed.
     """
-    backoffs = {key: _field_values(backoff) for key, backoff in memory.backoffs.items()}
     return {
         "vanished": dict(memory.vanished),
-        "backoffs": backoffs,
+        "backoffs": {key: _write_with_class_name(each) for key, each in memory.backoffs.items()},
         "values": sorted(memory.values),
         "lives": {key: _write_with_class_name(life) for key, life in memory.lives.items()},
     }
@@ -105,16 +98,12 @@ def write_memory(memory: Memory) -> Json:
 
 def read_memory(raw: Mapping[str, Any]) -> Memory:
     """Parse the output of ``write_memory``; raise the same errors as ``read_vault_view``."""
-    backoffs = {str(key): _read_backoff(*values) for key, values in raw["backoffs"].items()}
-    vanished = {str(key): float(at) for key, at in raw["vanished"].items()}
-    values = frozenset(map(str, raw.get("values", ())))
-    fates = {str(key): _read_lookup_result(life) for key, life in raw.get("lives", {}).items()}
-    lives = {
-        key: lookup_result
-        for key, lookup_result in fates.items()
-        if isinstance(lookup_result, Life)
-    }
-    return Memory(vanished=vanished, backoffs=backoffs, values=values, lives=lives)
+    return Memory(
+        vanished={str(key): float(at) for key, at in raw["vanished"].items()},
+        backoffs={str(key): _read_flat(each, Backoff) for key, each in raw["backoffs"].items()},
+        values=frozenset(map(str, raw["values"])),
+        lives={str(key): _read_flat(each, Life) for key, each in raw["lives"].items()},
+    )
 
 
 def read_vault_view(raw: Mapping[str, Any]) -> VaultView:
@@ -130,7 +119,9 @@ def read_vault_view(raw: Mapping[str, Any]) -> VaultView:
         paths[source], queried_at[source] = _read_document(document), float(at)
     generations = {
         str(secret_id): GenerationView(
-            float(at), _read_lookup_result(lease), _read_lookup_result(custody)
+            float(at),
+            _read_flat(lease, Life, Gone, Unknown),
+            _read_flat(custody, Life, Gone, Unknown),
         )
         for secret_id, (at, lease, custody) in raw["generations"].items()
     }
@@ -144,8 +135,8 @@ def read_vault_view(raw: Mapping[str, Any]) -> VaultView:
     )
 
 
-def _write_with_class_name(value: Document | Unreadable | LookupResult) -> list[Any]:
-    """Return a result from Vault as a JSON list: its class name, then its fields in order."""
+def _write_with_class_name(value: Document | Unreadable | LookupResult | Backoff) -> list[Any]:
+    """Return a record as a JSON list: its class name, then its fields in order."""
     values: list[Any]
     match value:
         case KvDocument(path_created, current, versions):
@@ -156,23 +147,8 @@ def _write_with_class_name(value: Document | Unreadable | LookupResult) -> list[
         case StaticDocument(roles):
             values = [[[name, *astuple(role)] for name, role in roles.items()]]
         case _:
-            values = _field_values(value)
+            values = [getattr(value, attribute.name) for attribute in fields(value)]
     return [type(value).__name__, *values]
-
-
-def _field_values(
-    value: Unreadable | RoleDocument | IssuerDocument | LookupResult | Backoff,
-) -> list[Any]:
-    return [getattr(value, attribute.name) for attribute in fields(value)]
-
-
-def _read_backoff(*values: Any) -> Backoff:
-    arguments = dict(zip((attribute.name for attribute in fields(Backoff)), values, strict=False))
-    arguments["reason"], arguments["secrets"] = (
-        Reason(arguments["reason"]),
-        tuple(arguments["secrets"]),
-    )
-    return Backoff(**arguments)
 
 
 def _read_document(raw: list[Any]) -> Document | Unreadable:
@@ -185,24 +161,20 @@ def _read_document(raw: list[Any]) -> Document | Unreadable:
         case ["StaticDocument", listed]:
             return StaticDocument({str(name): StaticRole(*role) for name, *role in listed})
         case _:
-            pass
-    document = _read_flat_dataclass(raw)
-    if not isinstance(document, RoleDocument | IssuerDocument | Unreadable):
-        raise TypeError("no document")
-    return document
+            document: Document | Unreadable = _read_flat(
+                raw, RoleDocument, IssuerDocument, Unreadable
+            )
+            return document
 
 
-def _read_lookup_result(raw: list[Any]) -> LookupResult:
-    lookup_result = _read_flat_dataclass(raw)
-    if not isinstance(lookup_result, Life | Gone | Unknown):
-        raise TypeError("no fate")
-    return lookup_result
-
-
-def _read_flat_dataclass(raw: list[Any]) -> object:
+def _read_flat(raw: list[Any], *types: type) -> Any:
+    """Parse a record of one of ``types``, whose fields are all JSON values or a ``Reason``."""
     name, *values = raw
-    value_type = _PLAIN_TYPES[name]
-    arguments = dict(zip((attribute.name for attribute in fields(value_type)), values, strict=True))
+    value_type = {each.__name__: each for each in types}[name]
+    arguments: dict[str, Any] = {
+        attribute.name: tuple(value) if isinstance(value, list) else value
+        for attribute, value in zip(fields(value_type), values, strict=True)
+    }
     if "reason" in arguments:
         arguments["reason"] = Reason(arguments["reason"])
     return value_type(**arguments)

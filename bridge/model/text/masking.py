@@ -64,23 +64,19 @@ def mask_engine_text(text: str) -> str:
 def _masked_engine_error(start: re.Match[str], error: str) -> str:
     if start["other"]:
         return f"{start['other']} (masked)"
-    details = f"({_describe_go_template_error(error)}; the rest is masked, since it quotes content)"
+    description = "an error in the template"
+    if position := _POSITION.search(error):
+        message = error[position.end() :]
+        known = (
+            text for pattern, text in _TEMPLATE_ERRORS if re.match(pattern, message, re.DOTALL)
+        )
+        cause = next(known, "an action fails" if position["column"] else "a syntax error")
+        description = f"line {position['line']}: {cause}"
+    details = f"({description}; the rest is masked, since it quotes content)"
     if start["spec"]:
         return f"{start['spec']} {details}"
     subject = start["payload"] or "failed to expand a template"
     return f"{subject} {details}: {_TEMPLATE_REMEDY}"
-
-
-def _describe_go_template_error(error: str) -> str:
-    position = _POSITION.search(error)
-    if position is None:
-        return "an error in the template"
-    message = error[position.end() :]
-    for pattern, cause in _TEMPLATE_ERRORS:
-        if re.match(pattern, message, re.DOTALL):
-            return f"line {position['line']}: {cause}"
-    cause = "an action fails" if position["column"] else "a syntax error"
-    return f"line {position['line']}: {cause}"
 
 
 # --- databases, in Vault's errors -----------------------------------------------------------------

@@ -131,10 +131,8 @@ def revocation_of(role: Mapping[str, Any]) -> Revocation:
 
 
 def _dialect_of(creation: str) -> Dialect | None:
-    for dialect, sign in _CREATES_USER.items():
-        if re.search(sign, creation, re.IGNORECASE):
-            return dialect
-    return None
+    found = (d for d, sign in _CREATES_USER.items() if re.search(sign, creation, re.IGNORECASE))
+    return next(found, None)
 
 
 def _mysql_hosts_left(creation: str, revocation: str, *, is_default: bool) -> set[str]:

@@ -50,6 +50,11 @@ def timestamp(seconds: float) -> str:
     return datetime.fromtimestamp(int(seconds), UTC).isoformat().replace("+00:00", "Z")
 
 
+def timestamp_or_none(seconds: float | None) -> str | None:
+    """Format a time like ``timestamp``; None if it is unknown."""
+    return None if seconds is None else timestamp(seconds)
+
+
 def exact_timestamp(seconds: float) -> str:
     """Format a time as RFC 3339 in UTC, to the microsecond."""
     exact = datetime.fromtimestamp(seconds, UTC).isoformat(timespec="microseconds")

@@ -9,7 +9,7 @@ from bridge import encode
 from bridge.model.advice.step import Setting
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, Event
-from bridge.report.remedies import remedy
+from bridge.report.next_step import remedy
 
 _IN_LIVE_LINES = frozenset(
     (Event.ROLLING_BACK, Event.LEADS, Event.STANDS_BY, Event.SWARM_UNREACHABLE, Event.AUDIT)

@@ -5,9 +5,7 @@ A change of many secrets at once, as when Vault becomes unavailable, is one line
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
-from itertools import groupby
-from typing import TypeVar
+from collections.abc import Collection, Iterable, Mapping
 
 from bridge.errors import SwarmError
 from bridge.model.cycle.conditions import Condition, Hold
@@ -15,6 +13,7 @@ from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
 from bridge.model.reporting.events import Event
+from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import timestamp
 from bridge.runtime.logs import Log, describe_traceback
 
@@ -38,7 +37,9 @@ A secret that is being rolled back still counts as failed, until it is rolled to
 While Vault is being read nothing rolls, so only the result of the read is worth a line.
 """
 
-_T = TypeVar("_T")
+
+_Key = tuple[str, str, str]
+"""The secret, service and reason of a hold or a warning."""
 
 
 class StateLog:
@@ -52,8 +53,8 @@ class StateLog:
         self._log = log
         self._states: dict[str, tuple[str, str]] = {}
         self._logged: dict[str, Condition] = {}
-        self._held: set[tuple[str, str, str]] = set()
-        self._warned: set[tuple[str, str, str]] = set()
+        self._held: set[_Key] = set()
+        self._warned: set[_Key] = set()
         self._rotations: dict[str, str] = {}
 
     def mark_as_logged(self, outcome: Outcome) -> None:
@@ -73,9 +74,12 @@ class StateLog:
         holds = {(h.secret, h.service, str(h.reason)): h for h in plan.holds if not h.waits}
         self._log_states(plan.conditions, {(secret, reason) for secret, _, reason in holds})
         self._forget_removed_secrets(plan.conditions)
-        self._log_warnings(plan.notices)
-        new = [hold for key, hold in holds.items() if key not in self._held]
-        self._log_holds_and_warnings(new, {})
+        warnings = {
+            (n.secret, n.service, str(n.reason)): n for n in plan.notices if n.reason in _WARNINGS
+        }
+        self._log_new(warnings, self._warned, _WARNINGS)
+        self._warned = set(warnings)
+        self._log_new(holds, self._held, {})
         refused = {(name, str(refusal.reason)) for name, refusal in plan.refusals.items()}
         # A refused request that is being retried keeps its hold until the retry has a result.
         retrying = {key for key in self._held if (key[0], key[2]) in refused}
@@ -93,40 +97,54 @@ class StateLog:
             del self._logged[name]
             self._states.pop(name, None)
 
-    def _log_lifted_holds(self, lifted: Iterable[tuple[str, str, str]]) -> None:
-        for group in _grouped_by_key(lifted, lambda key: key[2]):
-            reason = group[0][2]
+    def _log_lifted_holds(self, lifted: Iterable[_Key]) -> None:
+        for reason, group in sorted(group_by_key((key[2], key) for key in lifted).items()):
             if _is_logged_as_one_summary(reason, len(group)):
                 self._log.info(Event.NO_LONGER_HELD, reason=reason, count=len(group))
                 continue
             for secret, service, _ in group:
-                fields = self._fields(secret, service)
-                self._log.info(Event.NO_LONGER_HELD, reason=reason, **fields)
+                self._log.info(Event.NO_LONGER_HELD, reason=reason, **self._fields(secret, service))
 
     def _fields(self, secret: str, service: str = "") -> dict[str, str]:
         fields = {"secret": secret, "service": service, "rotation": self._rotations.get(secret, "")}
         return {key: value for key, value in fields.items() if value}
 
-    def _log_warnings(self, notices: Iterable[Hold]) -> None:
-        warnings = {
-            (n.secret, n.service, str(n.reason)): n for n in notices if n.reason in _WARNINGS
-        }
-        new = [notice for key, notice in warnings.items() if key not in self._warned]
-        self._log_holds_and_warnings(new, _WARNINGS)
-        self._warned = set(warnings)
-
-    def _log_holds_and_warnings(
-        self, holds: Iterable[Hold], events: Mapping[Reason, Event]
+    def _log_new(
+        self, holds: Mapping[_Key, Hold], logged: Collection[_Key], events: Mapping[Reason, Event]
     ) -> None:
-        """Log each with the event for its reason, which is ``HELD`` by default."""
-        for group in _grouped_by_key(holds, lambda hold: str(hold.reason)):
-            event, reason = events.get(group[0].reason, Event.HELD), str(group[0].reason)
+        """Log each hold or warning that is not ``logged`` yet, by default as ``HELD``."""
+        new = group_by_key((hold.reason, hold) for key, hold in holds.items() if key not in logged)
+        for reason, group in sorted(new.items()):
+            event = events.get(reason, Event.HELD)
             if _is_logged_as_one_summary(reason, len(group)):
-                self._log.warning(event, reason=reason, count=len(group), message=group[0].message)
+                self._log.warning(
+                    event, reason=str(reason), count=len(group), message=group[0].message
+                )
                 continue
             for hold in group:
-                fields = self._fields(hold.secret, hold.service)
-                self._log.warning(event, reason=reason, message=hold.message, **fields)
+                self._log.warning(
+                    event,
+                    reason=str(reason),
+                    message=hold.message,
+                    **self._fields(hold.secret, hold.service),
+                )
+
+    def _log_changed_states(self, changed: Iterable[Condition]) -> None:
+        alike = group_by_key(((str(c.state), str(c.reason)), c) for c in changed)
+        for (state, reason), group in sorted(alike.items()):
+            if len(group) > MAX_SIMILAR_LINES:
+                self._log.info(Event.STATE, count=len(group), state=state, reason=reason)
+                continue
+            for condition in group:
+                self._log.info(
+                    Event.STATE,
+                    state=state,
+                    reason=reason,
+                    vault_version=condition.vault_version,
+                    running_version=condition.running_version,
+                    **self._fields(condition.name),
+                    **({"message": condition.message} if condition.message else {}),
+                )
 
     def _log_states(
         self, conditions: Iterable[Condition], holds: Collection[tuple[str, str]]
@@ -149,34 +167,12 @@ class StateLog:
             if self._states.get(condition.name) != state:
                 self._states[condition.name] = state
                 changed.append(condition)
-        for group in _grouped_by_key(changed, lambda c: f"{c.state} {c.reason}"):
-            if len(group) > MAX_SIMILAR_LINES:
-                fields = {"state": str(group[0].state), "reason": str(group[0].reason)}
-                self._log.info(Event.STATE, count=len(group), **fields)
-                continue
-            for condition in group:
-                self._log.info(Event.STATE, **_condition_log_fields(condition))
+        self._log_changed_states(changed)
 
 
 def _is_logged_as_one_summary(reason: str, count: int) -> bool:
     """Return whether ``count`` events with one reason are logged as a single summary line."""
     return count > (1 if reason in VAULT_UNAVAILABLE else MAX_SIMILAR_LINES)
-
-
-def _grouped_by_key(items: Iterable[_T], key: Callable[[_T], str]) -> list[list[_T]]:
-    return [list(group) for _, group in groupby(sorted(items, key=key), key)]
-
-
-def _condition_log_fields(condition: Condition) -> dict[str, object]:
-    fields: dict[str, object] = {
-        "secret": condition.name,
-        "state": str(condition.state),
-        "reason": str(condition.reason),
-        "vault_version": condition.vault_version,
-        "running_version": condition.running_version,
-    }
-    optional = {"rotation": condition.rotation, "message": condition.message}
-    return fields | {key: value for key, value in optional.items() if value}
 
 
 class LifecycleLog:

@@ -106,7 +106,7 @@ class Metrics:
         self._cycle_seconds.observe(report.took)
         self._last_cycle_at = report.at
         for outcome in report.outcomes:
-            self._actions.labels(action_name(outcome.action), str(outcome.result)).inc()
+            self._actions.labels(_action_name(outcome.action), str(outcome.result)).inc()
             if outcome.result == Result.DONE:
                 self._count_completed_action(outcome, report)
         if report.leads:
@@ -129,19 +129,21 @@ class Metrics:
                 self._lags[create.secret] = RotationLag(rotation, {})
                 self._rotating[create.secret] = create.docker_name, created
                 lag = max(0.0, report.at - created)
-                self._rotation_lag.labels(names.MIRRORED).observe(lag, _exemplar_labels(rotation))
+                self._rotation_lag.labels(names.MIRRORED).observe(lag, {"rotation": rotation})
             case RollService() as roll if roll.swaps:
                 is_rollback = roll.reason == Reason.GOING_BACK
                 self._rolls.labels(names.WENT_BACK if is_rollback else names.BEGUN).inc()
-            case Annotate(log_event=Event.CONVERGED) as note:
-                exemplar = _exemplar_labels_of_action(note, report)
-                for seconds in note.completed_rollout_seconds:
-                    self._rolls.labels(names.CONVERGED).inc(1, exemplar)
-                    self._roll_seconds.observe(seconds, exemplar)
-            case Annotate(reason=Reason.ROLL_FAILED) as note:
-                self._rolls.labels(names.FAILED).inc(
-                    note.quarantine_count, _exemplar_labels_of_action(note, report)
+            case Annotate() as note:
+                version = (
+                    report.world.swarm.version_by_id.get(note.secret_id) if report.world else None
                 )
+                exemplar = {"rotation": version.rotation} if version else None
+                if note.log_event == Event.CONVERGED:
+                    for seconds in note.completed_rollout_seconds:
+                        self._rolls.labels(names.CONVERGED).inc(1, exemplar)
+                        self._roll_seconds.observe(seconds, exemplar)
+                elif note.reason == Reason.ROLL_FAILED:
+                    self._rolls.labels(names.FAILED).inc(note.quarantine_count, exemplar)
             case _:
                 pass
 
@@ -176,7 +178,7 @@ class Metrics:
             seconds = max(0.0, seconds)
             # Replace instead of mutating: a scrape may be reading the old value in its thread.
             self._lags[name] = RotationLag(lag.rotation, {**lag.seconds, stage: seconds})
-            self._rotation_lag.labels(stage).observe(seconds, _exemplar_labels(lag.rotation))
+            self._rotation_lag.labels(stage).observe(seconds, {"rotation": lag.rotation})
 
     # --- answering scrapes -----------------------------------------------------------------------
 
@@ -261,19 +263,6 @@ def _serialize_metrics(families: Iterable[Any], content_type: str) -> bytes:
     return generate_latest(registry)
 
 
-def _exemplar_labels(rotation: str) -> dict[str, str]:
-    """Return the labels of a Prometheus exemplar, which name the rotation that was measured.
-
-    The log and the evidence use the same name for the rotation.
-    """
-    return {"rotation": rotation}
-
-
-def _exemplar_labels_of_action(note: Annotate, report: CycleReport) -> dict[str, str] | None:
-    version = report.world.swarm.version_by_id.get(note.secret_id) if report.world else None
-    return _exemplar_labels(version.rotation) if version else None
-
-
 def _counter(metric: Metric, registry: CollectorRegistry) -> Counter:
     return Counter(metric.full_name, metric.text, metric.labels, registry=registry)
 
@@ -293,24 +282,20 @@ def _counter_family(metric: Metric, counters: Counters[Any]) -> CounterMetricFam
     return family
 
 
-def action_name(action: Action) -> str:
+def _action_name(action: Action) -> str:
     """Return the name of an action's type, such as "roll", for the metric label ``action``."""
-    match action:
-        case CreateSecret():
-            return "create_secret"
-        case MintGeneration():
-            return "mint"
-        case TendGeneration():
-            return action.step.name.lower()
-        case Annotate():
-            return "annotate"
-        case RollService():
-            return "roll"
-        case WakeUpdater():
-            return "wake_updater"
-        case SwitchAlias():
-            return "switch_alias"
-        case RemoveSecret():
-            return "remove_secret"
-        case NoteState():
-            return "note_state"
+    if isinstance(action, TendGeneration):
+        return action.step.name.lower()
+    return _ACTION_NAMES[type(action)]
+
+
+_ACTION_NAMES = {
+    CreateSecret: "create_secret",
+    MintGeneration: "mint",
+    Annotate: "annotate",
+    RollService: "roll",
+    WakeUpdater: "wake_updater",
+    SwitchAlias: "switch_alias",
+    RemoveSecret: "remove_secret",
+    NoteState: "note_state",
+}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from prometheus_client.core import GaugeMetricFamily
@@ -95,7 +95,11 @@ def state_metrics(
         *_rotation_lag_samples(bridge_state.desired.instance, world.swarm, conditions, lags),
     )
     yield from _lease_gauges(conditions)
-    yield _unchecked_credentials_gauge(bridge_state, conditions)
+    prechecked = {secret.name for secret in bridge_state.desired.secrets if secret.precheck}
+    yield gauge(
+        names.UNCHECKED,
+        *(((c.name,), c.unchecked is not None) for c in conditions if c.name in prechecked),
+    )
 
 
 def _is_unconfigured_secret(condition: Condition) -> bool:
@@ -111,16 +115,6 @@ def _failure_gauges(
     yield gauge(names.SERVICE_FAILING, *((labels, 1) for labels in failing))
     down = ((secret, service) for service, r in rollouts.items() for secret in r.down_after)
     yield gauge(names.DOWN_AFTER_UPDATE, *((labels, 1) for labels in down))
-
-
-def _unchecked_credentials_gauge(
-    bridge_state: BridgeState, conditions: tuple[Condition, ...]
-) -> GaugeMetricFamily:
-    prechecked = {secret.name for secret in bridge_state.desired.secrets if secret.precheck}
-    return gauge(
-        names.UNCHECKED,
-        *(((c.name,), c.unchecked is not None) for c in conditions if c.name in prechecked),
-    )
 
 
 def _state_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFamily]:
@@ -164,9 +158,7 @@ def _lease_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFami
     leases = [(c.name, lease) for c in conditions for lease in c.leases]
     counts = Counter(name for name, _ in leases)
     yield gauge(names.GENERATIONS, *(((name,), count) for name, count in counts.items()))
-    yield gauge(
-        names.CERTIFICATE_EXPIRES, *(((c.name,), _certificate_expiry(c)) for c in conditions)
-    )
+    yield gauge(names.CERTIFICATE_EXPIRES, *_certificate_expiries(conditions))
     dynamic = [(name, lease) for name, lease in leases if not lease.static]
     static = [(name, lease) for name, lease in leases if lease.static]
     for metric, selected, attribute in (
@@ -199,17 +191,6 @@ def outage_gauges(outage: Outage) -> Iterator[GaugeMetricFamily]:
         )
 
 
-def _certificate_expiry(condition: Condition) -> float | None:
-    """Return when a secret's certificate in use expires; None if it holds no certificate.
-
-    If no task has a version of the secret, return the expiry of its newest certificate.
-    """
-    # After a change of source, another kind of credential may have the same number.
-    certificates = tuple(lease for lease in condition.leases if lease.serial)
-    certificate = replace(condition, leases=certificates).running_lease
-    return certificate.max_expiry if certificate else None
-
-
 def vault_metrics(bridge_state: BridgeState, report: CycleReport) -> Iterator[GaugeMetricFamily]:
     """Yield the leader's metrics on Vault: availability, polling, and the bridge's login expiry."""
     if report.world is None:
@@ -224,3 +205,14 @@ def vault_metrics(bridge_state: BridgeState, report: CycleReport) -> Iterator[Ga
     yield gauge(names.WATCH_PERIOD, ((), period))
     yield gauge(names.WATCH_PERIOD_WANTED, ((), wanted_period or period))
     yield gauge(names.CREDENTIAL_EXPIRES, ((), report.login_expires_at))
+
+
+def _certificate_expiries(
+    conditions: Iterable[Condition],
+) -> Iterator[tuple[tuple[str], float | None]]:
+    """Yield when each certificate in use expires; the newest one if no task has any."""
+    for condition in conditions:
+        # After a change of source, another kind of credential may have the same number.
+        certificates = tuple(lease for lease in condition.leases if lease.serial)
+        if certificates and (lease := replace(condition, leases=certificates).running_lease):
+            yield (condition.name,), lease.max_expiry

@@ -9,9 +9,8 @@ from bridge.model.configuration.notification import Message, Topic
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import timestamp
-from bridge.report.next_step import next_step, without_lease_ids
+from bridge.report.next_step import next_step, remedy, without_lease_ids
 from bridge.report.notifications.problems import SWARM_UNAVAILABLE, CycleFacts, ProblemSubject
-from bridge.report.remedies import remedy
 
 MAX_LINES = 10
 """Maximum number of lines in one message; further ones are only counted."""
@@ -112,9 +111,7 @@ def _build_notification(
 ) -> Message:
     names = sorted(set(secrets))
     subject = (
-        _secret_name_or_all_secrets(names[0])
-        if "" in names or len(names) == 1
-        else f"{len(names)} secrets"
+        (names[0] or "all secrets") if "" in names or len(names) == 1 else f"{len(names)} secrets"
     )
     suffix = f" ({cause})" if cause else ""
     title = f"{_TITLES[event]}: {subject}{suffix} [vault-bridge {instance}]"
@@ -122,12 +119,8 @@ def _build_notification(
 
 
 def _subject_name(subject: ProblemSubject) -> str:
-    name = _secret_name_or_all_secrets(subject.secret)
+    name = subject.secret or "all secrets"
     return f"{name} on {subject.service}" if subject.service else name
-
-
-def _secret_name_or_all_secrets(secret: str) -> str:
-    return secret or "all secrets"
 
 
 def _description_lines(descriptions: Mapping[str, str]) -> list[str]:
@@ -181,7 +174,7 @@ def _advice_for_problem(
     """
     condition = facts.conditions.get(secret)
     if condition is None:
-        return remedy(reason, name, service, kind=facts.kinds.get(secret, ""))
+        return remedy(reason, name, service, kind="")
     is_alarm = reason == Reason.LEASE_ENDING and condition.cause is not None
     if reason not in (condition.reason, condition.cause) and not is_alarm:
         condition = replace(condition, reason=reason, cause=None, deadline=None)

@@ -88,7 +88,6 @@ class CycleFacts:
         problems: Current problems, with their descriptions.
         one_off_events: One-off events, in order.
         rolling: Secrets that are being rolled, whose state may still change.
-        kinds: Source type by secret name; the remedy may depend on it.
         first_expiry: A sentence that names the lease which would expire first if renewals stopped;
             empty if no lease is in use.
         outage: Whether the swarm is unreachable while the bridge has leased credentials. Even a
@@ -103,7 +102,6 @@ class CycleFacts:
     problems: Mapping[Problem, str]
     one_off_events: tuple[OneOffEvent, ...]
     rolling: frozenset[str]
-    kinds: Mapping[str, str]
     first_expiry: str
     outage: bool = False
     conditions: Mapping[str, Condition] = field(default_factory=dict)
@@ -112,25 +110,23 @@ class CycleFacts:
 def cycle_facts(report: CycleReport, instance: str) -> CycleFacts:
     """Extract from a cycle's report what notifications need: its problems and one-off events."""
     conditions = report.plan.conditions if report.plan else ()
+    events = (
+        _one_off_event(each, report.world, instance) for each in report.outcomes if report.world
+    )
     return CycleFacts(
         at=report.at,
         instance=instance,
         leads=report.leads,
         failed=report.plan is None and bool(report.error),
         problems=problems_of(report),
-        one_off_events=one_off_events_of(report, instance),
-        rolling=frozenset(c.name for c in conditions if _is_rolling(c)),
-        kinds={condition.name: condition.kind for condition in conditions},
+        one_off_events=tuple(filter(None, events)),
+        rolling=frozenset(
+            c.name for c in conditions if State.ROLLING in (c.state, *(s.state for s in c.services))
+        ),
         first_expiry=first_expiry_sentence(conditions, report.at),
         outage=report.outage is not None,
         conditions={condition.name: condition for condition in conditions},
     )
-
-
-def _is_rolling(condition: Condition) -> bool:
-    """Return whether a secret or one of its services is rolling, which includes a rollback."""
-    states = (condition.state, *(service.state for service in condition.services))
-    return State.ROLLING in states
 
 
 def problems_of(report: CycleReport) -> dict[Problem, str]:
@@ -145,12 +141,15 @@ def problems_of(report: CycleReport) -> dict[Problem, str]:
         return {Problem(subject, SWARM_UNAVAILABLE): report.error} if report.error else {}
     problems: dict[Problem, str] = {}
     for condition in report.plan.conditions:
-        problems.update(_degraded_service_problems(condition))
-        problems.update(_overdue_problems(condition))
+        problems.update(_problems_of_secret(condition))
     failed = [problem for problem in problems if problem.subject.event == Topic.FAILED]
     for problem, description in _problems_from_holds(report.plan, failed):
         problems.setdefault(problem, description)
-    problems.update(_stale_deploy_problems(report.plan))  # last, so that a warning hides no hold
+    # Last, so that a warning hides no hold. A repeated deploy gives an equal problem.
+    for notice in report.plan.notices:
+        if notice.reason == Reason.STALE_DEPLOY:
+            subject = ProblemSubject(Topic.STALE_DEPLOY, notice.secret, notice.service)
+            problems[Problem(subject, notice.reason)] = notice.message
     return problems
 
 
@@ -193,33 +192,17 @@ def _problems_from_holds(
     return tuple((_problem_from_hold(hold, many=many), hold.message) for hold in (*holds, *dangers))
 
 
-def _stale_deploy_problems(plan: Plan) -> Iterator[tuple[Problem, str]]:
-    """Yield a problem for each secret and service with a stale deploy.
-
-    If the same deploy is repeated, the new problem equals the first, and gets no second message.
-    """
-    for notice in plan.notices:
-        if notice.reason == Reason.STALE_DEPLOY:
-            subject = ProblemSubject(Topic.STALE_DEPLOY, notice.secret, notice.service)
-            yield Problem(subject, notice.reason), notice.message
-
-
-def _overdue_problems(condition: Condition) -> Iterator[tuple[Problem, str]]:
-    if condition.overdue:
-        own_message = condition.message if condition.reason == Reason.OVERDUE else ""
-        description = own_message or "the content in use is older than `max_age`"
-        yield (
-            Problem(ProblemSubject(Topic.OVERDUE, condition.name, ""), Reason.OVERDUE),
-            description,
-        )
-
-
-def _degraded_service_problems(condition: Condition) -> Iterator[tuple[Problem, str]]:
+def _problems_of_secret(condition: Condition) -> Iterator[tuple[Problem, str]]:
+    """Yield a problem for each degraded service, and one if the secret is overdue."""
     newest = max(condition.versions, default=0)
     for service in condition.services:
         if service.state == State.DEGRADED:
             subject = ProblemSubject(Topic.FAILED, condition.name, service.name)
             yield Problem(subject, service.reason, newest), service.message
+    if condition.overdue:
+        own_message = condition.message if condition.reason == Reason.OVERDUE else ""
+        problem = Problem(ProblemSubject(Topic.OVERDUE, condition.name, ""), Reason.OVERDUE)
+        yield problem, own_message or "the content in use is older than `max_age`"
 
 
 def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) -> bool:
@@ -244,16 +227,6 @@ def _problem_from_hold(hold: Hold, *, many: bool) -> Problem:
         event = Topic.FAILED  # the service's team wrongly believes that its release is live
     cause = Reason.MANY_MISSING if many and hold.reason in GONE_FROM_VAULT else hold.reason
     return Problem(ProblemSubject(event, hold.secret, hold.service), cause)
-
-
-def one_off_events_of(report: CycleReport, instance: str) -> tuple[OneOffEvent, ...]:
-    """Return a cycle's one-off events that deserve a message, in order."""
-    if report.world is None:
-        return ()
-    one_off_events = (
-        _one_off_event(outcome, report.world, instance) for outcome in report.outcomes
-    )
-    return tuple(one_off_event for one_off_event in one_off_events if one_off_event)
 
 
 def _one_off_event(outcome: Outcome, world: World, instance: str) -> OneOffEvent | None:

@@ -29,8 +29,9 @@ The module is pure. If its state is lost, it behaves like a process that has jus
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
+from math import inf
 
 from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.reasons import Reason
@@ -85,7 +86,7 @@ def messages_of(
     receiver: Receiver, former: ReceiverState, facts: CycleFacts
 ) -> tuple[tuple[Message, ...], ReceiverState]:
     """Return the messages that a receiver gets after a cycle, and the receiver's new state."""
-    former = _start_notifying_in_outage(_with_future_times_set_to_now(former, facts.at), facts)
+    former = _at_start_of_cycle(former, facts)
     problems: Mapping[Problem, str] = facts.problems
     rolling: Collection[str] = facts.rolling
     if facts.failed and former.began is not None:
@@ -102,12 +103,6 @@ def messages_of(
     state = _with_current_problems(receiver, former, problems, facts.at)
     if former.began is None:
         return (), _with_inherited_problems(receiver, state, facts)
-    new = [
-        h
-        for h in facts.one_off_events
-        if h.event in receiver.events and receiver.concerns(h.secret)
-    ]
-    state = replace(state, pending_events=_without_repeated_events((*state.pending_events, *new)))
     state = _with_recovery_times(state, {*rolling, *_secrets_with_lost_credential(facts)}, facts.at)
     messages: list[Message] = []
     for step in (_notify_problems, _notify_recoveries, _notify_one_off_events):
@@ -139,14 +134,6 @@ def _with_inherited_problems(
     return replace(state, inherited=frozenset(inherited))
 
 
-def _start_notifying_in_outage(state: ReceiverState, facts: CycleFacts) -> ReceiverState:
-    """Let a standby notify like a leader during an outage of the swarm.
-
-    There may be no leader left to report the outage.
-    """
-    return replace(state, began=facts.at) if facts.outage and state.began is None else state
-
-
 def _outage_recovery_messages(
     receiver: Receiver, former: ReceiverState, facts: CycleFacts
 ) -> tuple[Message, ...]:
@@ -163,21 +150,17 @@ def _outage_recovery_messages(
     return (replace(recovery_message(causes, facts.at, facts.instance), for_pagers=False),)
 
 
-def _with_future_times_set_to_now(state: ReceiverState, at: float) -> ReceiverState:
+def _at_start_of_cycle(state: ReceiverState, facts: CycleFacts) -> ReceiverState:
+    """Return the state without times in the future, as after the clock was set back."""
+    at = facts.at
     return replace(
         state,
+        # In an outage of the swarm a standby notifies too, since there may be no leader left.
+        began=at if facts.outage and state.began is None else state.began,
         since={problem: min(since, at) for problem, since in state.since.items()},
         recovered_at={subject: min(since, at) for subject, since in state.recovered_at.items()},
         sent={group: min(sent, at) for group, sent in state.sent.items()},
     )
-
-
-def _without_repeated_events(happened: Iterable[OneOffEvent]) -> tuple[OneOffEvent, ...]:
-    """Keep only the latest event of each kind and secret, so that unsent events cannot pile up."""
-    latest = {
-        (one_off_event.event, one_off_event.secret): one_off_event for one_off_event in happened
-    }
-    return tuple(latest.values())
 
 
 def _with_current_problems(
@@ -232,10 +215,6 @@ def _with_recovery_times(
     return replace(state, recovered_at=resolved)
 
 
-_Group = tuple[Topic, str]
-"""An event and its cause."""
-
-
 def _notify_problems(
     receiver: Receiver, state: ReceiverState, facts: CycleFacts
 ) -> tuple[list[Message], ReceiverState]:
@@ -254,7 +233,7 @@ def _notify_problems(
         if group[0].affects_all_secrets and (event, cause) in reported:
             notified.update(group)  # the outage is reported already
             continue
-        if _is_within_min_interval(receiver, sent, (event, cause), at):
+        if at - sent.get((event, cause), -inf) < receiver.min_interval:
             continue
         since = min(state.since[problem] for problem in group)
         descriptions = {problem.subject: state.descriptions[problem] for problem in group}
@@ -271,12 +250,6 @@ def _is_notification_due(
         return True  # a deploy may have caused it, or the previous leader never saw it
     waits = problem.subject.event == Topic.HELD or problem in state.inherited
     return at - state.since[problem] >= (receiver.held_after if waits else 0.0)
-
-
-def _is_within_min_interval(
-    receiver: Receiver, sent: Mapping[_Group, float], group: _Group, at: float
-) -> bool:
-    return group in sent and at - sent[group] < receiver.min_interval
 
 
 def _notify_recoveries(
@@ -338,12 +311,18 @@ def _recoveries_to_report_now(
 def _notify_one_off_events(
     receiver: Receiver, state: ReceiverState, facts: CycleFacts
 ) -> tuple[list[Message], ReceiverState]:
+    # Only the latest event of each kind and secret is kept, so that unsent ones cannot pile up.
+    latest = {
+        (each.event, each.secret): each
+        for each in (*state.pending_events, *facts.one_off_events)
+        if each.event in receiver.events and receiver.concerns(each.secret)
+    }
     messages: list[Message] = []
     waiting: list[OneOffEvent] = []
     sent = dict(state.sent)
-    groups = group_by_key(((h.event, h.cause), h) for h in state.pending_events)
+    groups = group_by_key(((h.event, h.cause), h) for h in latest.values())
     for (event, cause), group in groups.items():
-        if _is_within_min_interval(receiver, sent, (event, cause), facts.at):
+        if facts.at - sent.get((event, cause), -inf) < receiver.min_interval:
             waiting += group
             continue
         descriptions = {one_off_event.secret: one_off_event.message for one_off_event in group}

@@ -11,11 +11,13 @@ accept.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from urllib.parse import parse_qs
 
 from bridge import __version__
+from bridge.model.cycle.conditions import Condition
+from bridge.model.reporting.vitals import vault_problem_message
 from bridge.report.http.answers import BridgeState
 from bridge.report.page.rows import RowContext, details_of, rows_of
 from bridge.report.page.summary import (
@@ -47,46 +49,42 @@ def page_of(bridge_state: BridgeState, query: Query) -> PageView:
     The secrets in the worst state come first. Secrets with the same status icon keep the
     configuration's order.
     """
-    plan = bridge_state.last_report.plan if bridge_state.last_report else None
-    context = RowContext.of(bridge_state)
-    conditions = {c.name: c for c in plan.conditions} if context and plan else {}
-    writes = shared_bad_writes(conditions.values())[:_MAX_BANNERS_FOR_WRITES]
-    in_banner = {secret.name for secrets in writes for secret in secrets}
-    rows = rows_of(conditions.values(), context, in_banner) if context else []
-    rows.sort(key=lambda row: row.symbol.rank)
-    shown = [
-        row for row in rows_matching_search(rows, query) if query.standing in (None, row.standing)
-    ]
-    all_details = len(shown) <= ALL_DETAILS
-    if context:
-        shown = [
-            replace(row, details=details_of(conditions[row.name], context))
-            if all_details or row.name in query.open
-            else row
-            for row in shown
-        ]
+    report = bridge_state.last_report
+    rows: list[Row] = []
+    shown: list[Row] = []
+    writes: list[Sequence[Condition]] = []
+    if report and report.world and report.plan:
+        context = RowContext(
+            desired=bridge_state.desired,
+            world=report.world,
+            now=bridge_state.now,
+            vault_away=bool(vault_problem_message(report.world.vault)),
+            ui_address=bridge_state.settings.vault.ui_address,
+        )
+        writes = shared_bad_writes(report.plan.conditions)[:_MAX_BANNERS_FOR_WRITES]
+        in_banner = {secret.name for secrets in writes for secret in secrets}
+        rows = rows_of(report.plan.conditions, context, in_banner)
+        rows.sort(key=lambda row: row.symbol.rank)
+        shown = _rows_to_show(rows, query, context)
     all_banners = (*banners(bridge_state), *map(bad_write_banner, writes))
-    summary = headline(bridge_state, rows)
     return PageView(
         instance=bridge_state.desired.instance,
         version=__version__,
         now=bridge_state.now,
-        tone=summary.tone,
-        headline=summary.text,
-        detail=summary.detail,
+        headline=headline(bridge_state, rows),
         banners=tuple(sorted(all_banners, key=lambda banner: banner.tone != Severity.BAD)),
         facts=tuple(bridge_status_lines(bridge_state)),
         sections=tuple(_section(standing, rows, shown) for standing in Attention),
         total=len(rows),
         query=query,
-        all_details=all_details,
+        all_details=len(shown) <= ALL_DETAILS,
     )
 
 
 def _section(standing: Attention, rows: Iterable[Row], shown: Iterable[Row]) -> Section:
     section_rows = tuple(row for row in shown if row.standing == standing)
     shows_causes = standing != Attention.CURRENT and len(section_rows) >= _MIN_ROWS_FOR_CAUSES
-    reasons = Counter(row.reason for row in section_rows)
+    reasons = Counter(row.secret.reason for row in section_rows)
     return Section(
         standing=standing,
         title=_TITLES[standing],
@@ -116,7 +114,14 @@ def read_query(text: str) -> Query:
     )
 
 
-def rows_matching_search(rows: Iterable[Row], query: Query) -> tuple[Row, ...]:
-    """Return the rows that contain every search word of the query, whatever their section."""
+def _rows_to_show(rows: Iterable[Row], query: Query, context: RowContext) -> list[Row]:
+    """Return the rows that match the query; with details if they are few, or opened."""
     words = query.text.lower().split()
-    return tuple(row for row in rows if all(word in row.search_text for word in words))
+    in_section = (row for row in rows if query.standing in (None, row.standing))
+    shown = [row for row in in_section if all(word in row.search_text for word in words)]
+    return [
+        replace(row, details=details_of(row.secret, context))
+        if len(shown) <= ALL_DETAILS or row.secret.name in query.open
+        else row
+        for row in shown
+    ]

@@ -17,11 +17,6 @@ from bridge.model.text.times import timestamp
 from bridge.model.versions.version_name import short_name
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.page import page_of, read_query
-from bridge.report.page.states import (
-    has_no_plain_phrase,
-    reason_in_plain_words,
-    state_in_plain_words,
-)
 from bridge.report.page.times import (
     ago,
     exact_time,
@@ -29,7 +24,12 @@ from bridge.report.page.times import (
     short_duration,
     two_unit_duration,
 )
-from bridge.report.page.view import PageView, service_symbol
+from bridge.report.page.view import (
+    PLAIN_REASONS,
+    PageView,
+    service_symbol,
+    state_in_plain_words,
+)
 from bridge.report.status.table import max_ttl_and_custody_expiries, why_next_lease_action_is_due
 
 REFRESH_SECONDS = 5
@@ -50,6 +50,7 @@ def render_page(view: PageView) -> str:
         style=Markup(_read_package_file("page.css")),  # noqa: S704 - our own file
         script=Markup(_read_package_file("page.js")),  # noqa: S704 - our own file
         every=REFRESH_SECONDS,
+        plain_reasons=PLAIN_REASONS,
     )
 
 
@@ -106,9 +107,7 @@ def _template() -> Template:
         "data_url": _quote_for_data_url,
         "exact": exact_time,
         "iso": timestamp,
-        "needs_lookup": has_no_plain_phrase,
         "other_limits": max_ttl_and_custody_expiries,
-        "plain_reason": reason_in_plain_words,
         "plain_state": state_in_plain_words,
         "service_look": service_symbol,
         "short": short_duration,

@@ -7,7 +7,7 @@ Events are minutes or months apart, so distances on the axis grow with the logar
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from itertools import pairwise
+from itertools import accumulate, pairwise
 from math import inf, log1p
 
 from bridge.model.stored.history import TimeSpan, VersionHistory, without_quarantines_from_adoption
@@ -163,13 +163,12 @@ def _timeline_lane_label(rotation: Rotation) -> str:
 
 def _time_axis(times: Sequence[float], left: float) -> Axis:
     """Return a function that maps a time to its x coordinate."""
-    steps = [max(_MIN_STEP, log1p(later - sooner)) for sooner, later in pairwise(times)]
-    total = sum(steps)
-    positions = {times[0]: left if steps else _RIGHT}
-    passed = 0.0
-    for time, step in zip(times[1:], steps, strict=True):
-        passed += step
-        positions[time] = left + (_RIGHT - left) * passed / total
+    steps = (max(_MIN_STEP, log1p(later - sooner)) for sooner, later in pairwise(times))
+    *passed, total = accumulate(steps, initial=0.0)
+    positions = {
+        time: left + (_RIGHT - left) * distance / total
+        for time, distance in zip(times, passed, strict=False)
+    }
     return lambda time: positions.get(time, _RIGHT)
 
 

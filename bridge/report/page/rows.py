@@ -11,7 +11,6 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NO_ALERT_REASONS, NOT_CONFIGURED, VAULT_UNAVAILABLE, State
-from bridge.model.reporting.vitals import vault_problem_message
 from bridge.model.stored.history import VersionHistory, without_quarantines_from_adoption
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
@@ -19,7 +18,6 @@ from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import Life
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName
-from bridge.report.http.answers import BridgeState
 from bridge.report.next_step import next_step, next_step_for_service
 from bridge.report.page.rotations import rotations_of, timeline_of
 from bridge.report.page.view import (
@@ -32,7 +30,7 @@ from bridge.report.page.view import (
     service_symbol,
 )
 from bridge.report.status.aliases import alias_summaries
-from bridge.report.status.marks import stored_notes_of
+from bridge.report.status.one_secret import stored_notes_of
 from bridge.report.status.table import do_not_revoke_warnings
 
 _LOW_LEASE_SHARE = 0.2
@@ -54,19 +52,10 @@ class RowContext:
     vault_away: bool
     ui_address: str
 
-    @classmethod
-    def of(cls, bridge_state: BridgeState) -> RowContext | None:
-        """Build the context from the latest cycle that this bridge led; None if there is none."""
-        world = bridge_state.last_report.world if bridge_state.last_report else None
-        if world is None:
-            return None
-        return cls(
-            desired=bridge_state.desired,
-            world=world,
-            now=bridge_state.now,
-            vault_away=bool(vault_problem_message(world.vault)),
-            ui_address=bridge_state.settings.vault.ui_address,
-        )
+    def services_of(self, condition: Condition) -> list[Service]:
+        """Return those of a secret's services that are in the swarm."""
+        by_name = self.world.swarm.service_by_name
+        return [by_name[each.name] for each in condition.services if each.name in by_name]
 
     def versions_of(self, name: str) -> tuple[SecretVersion, ...]:
         """Return the mirrored versions of one secret, newest first."""
@@ -85,35 +74,25 @@ def rows_of(
     """
     trees = {tree.name for tree in context.desired.trees}
     return [
-        row_of(condition, context, is_quiet=condition.name in in_banner)
+        _row_of(condition, context, is_quiet=condition.name in in_banner)
         for condition in conditions
         if not (condition.name in trees and _is_shown_in_banner(condition, context))
     ]
 
 
-def row_of(condition: Condition, context: RowContext, *, is_quiet: bool) -> Row:
+def _row_of(condition: Condition, context: RowContext, *, is_quiet: bool) -> Row:
     """Return the row of one secret, without its details."""
     standing = _page_section_of(condition, context)
     newest = condition.version_names[-1:]
     return Row(
-        name=condition.name,
-        title=condition.shown_name,
-        path=str(condition.source) if condition.source else None,
-        state=condition.state,
+        secret=condition,
         standing=standing,
-        reason=condition.reason,
-        message=condition.message,
         is_current=_all_services_have_current_version(condition, context),
-        vault_version=condition.vault_version,
-        running_version=condition.running_version,
-        created=condition.created,
-        overdue=condition.overdue,
         lease=_lease_lifetime_bar(condition, context),
         quiet=is_quiet or standing == Attention.CURRENT or _is_shown_in_banner(condition, context),
         moved=_rollout_progress(condition, context) if condition.state == State.ROLLING else None,
         services=_services_sorted_worst_first(condition.services),
         setback=_quarantine_note(condition, context),
-        running_name=condition.running_name,
         vault_name=next((name for name in newest if name.number == condition.vault_version), None),
     )
 
@@ -148,16 +127,24 @@ def details_of(condition: Condition, context: RowContext) -> SecretDetails:
     rotations = rotations_of(
         versions, context.world.vault.paths, context.world.swarm.secret_ids_of_live_tasks
     )
+    services = []
+    for reported in _services_sorted_worst_first(condition.services):
+        service = context.world.swarm.service_by_name.get(reported.name)
+        is_healthy = reported.state in {State.SYNCED, State.ROLLING}
+        services.append(
+            ServiceDetails(
+                condition=reported,
+                tasks=_task_counts(name, [service], context) if service else (),
+                wanted=service.desired_tasks if service else None,
+                remedy="" if is_healthy else next_step_for_service(condition, reported),
+            )
+        )
     return SecretDetails(
         remedy="" if condition.state == State.ROLLING else next_step(condition),
-        services=tuple(
-            _service_details(condition, service, context)
-            for service in _services_sorted_worst_first(condition.services)
-        ),
+        services=tuple(services),
         rotations=rotations,
         timeline=timeline_of(rotations, context.now),
         leased=any(version.leased for version in versions),
-        leases=condition.leases,
         marks=stored_notes_of(name, versions, context.world.swarm),
         link=vault_ui_url(context.ui_address, condition.source) if condition.source else "",
         aliases=alias_summaries(name, context.world.swarm, context.desired.instance),
@@ -190,28 +177,17 @@ def _all_services_have_current_version(condition: Condition, context: RowContext
     version = condition.vault_version
     if condition.reason in NOT_CONFIGURED or version is None:
         return None
-    service_versions = [service.version for service in condition.services]
+    service_versions = {service.version for service in condition.services}
     running = condition.running_version
     if running is None and not service_versions:
         return version in condition.versions
-    if running not in (None, version) or any(number != version for number in service_versions):
+    if running not in (None, version) or service_versions - {version}:
         return False
     if condition.state == State.SYNCED:
         return True
     is_first_rollout = running is None and condition.state == State.ROLLING
-    return not (is_first_rollout or _has_task_without_secret(condition, context))
-
-
-def _has_task_without_secret(condition: Condition, context: RowContext) -> bool:
-    """Return whether one of the secret's services has a live task with no version of the secret."""
-    services = (context.world.swarm.service_by_name.get(s.name) for s in condition.services)
-    counts = (
-        count
-        for service in services
-        if service
-        for count in _task_counts(condition.name, service, context)
-    )
-    return any(count.version is None for count in counts)
+    counts = _task_counts(condition.name, context.services_of(condition), context)
+    return not is_first_rollout and all(count.version is not None for count in counts)
 
 
 # --- services -------------------------------------------------------------------------------------
@@ -223,25 +199,14 @@ def _services_sorted_worst_first(
     return tuple(sorted(services, key=lambda service: service_symbol(service).rank))
 
 
-def _service_details(
-    secret: Condition, condition: ServiceCondition, context: RowContext
-) -> ServiceDetails:
-    service = context.world.swarm.service_by_name.get(condition.name)
-    is_healthy = condition.state in {State.SYNCED, State.ROLLING}
-    return ServiceDetails(
-        condition=condition,
-        tasks=_task_counts(secret.name, service, context) if service else (),
-        wanted=service.desired_tasks if service else None,
-        remedy="" if is_healthy else next_step_for_service(secret, condition),
-    )
-
-
-def _task_counts(name: str, service: Service, context: RowContext) -> tuple[TaskCount, ...]:
-    """Count a service's live tasks by the version of the secret that they have, newest first."""
+def _task_counts(
+    name: str, services: Iterable[Service], context: RowContext
+) -> tuple[TaskCount, ...]:
+    """Count the services' live tasks by the version of the secret that they have, newest first."""
     names = {version.id: version.name for version in context.versions_of(name)}
     running: Counter[VersionName | None] = Counter()
     others: Counter[VersionName | None] = Counter()
-    for task in context.world.swarm.tasks_by_service.get(service.id, ()):
+    for task in (t for s in services for t in context.world.swarm.tasks_by_service.get(s.id, ())):
         if task.live and not task.is_stranded_on_lost_node:
             task_versions = (names[id_] for id_ in task.secret_ids if id_ in names)
             (running if task.running else others)[next(task_versions, None)] += 1
@@ -255,10 +220,9 @@ def _task_counts(name: str, service: Service, context: RowContext) -> tuple[Task
 def _rollout_progress(condition: Condition, context: RowContext) -> tuple[int, int] | None:
     """Return how many tasks run on the newest version, and how many are desired."""
     newest = max(condition.versions, default=None)
-    candidates = (context.world.swarm.service_by_name.get(s.name) for s in condition.services)
-    services = [service for service in candidates if service]
+    services = context.services_of(condition)
     wanted = sum(service.desired_tasks for service in services)
-    counts = (count for s in services for count in _task_counts(condition.name, s, context))
+    counts = _task_counts(condition.name, services, context)
     updated = sum(count.running for count in counts if count.version == newest)
     return (min(updated, wanted), wanted) if wanted and newest is not None else None
 

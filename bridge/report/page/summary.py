@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
-from bridge.model.reporting.outage import Outage
 from bridge.model.reporting.vitals import (
     health_problem,
     is_first_read_pending,
@@ -19,7 +17,7 @@ from bridge.model.reporting.vitals import (
 )
 from bridge.model.swarm.view import group_by_key
 from bridge.report.http.answers import BridgeState
-from bridge.report.next_step import next_step
+from bridge.report.next_step import next_step, remedy
 from bridge.report.outage import describe_outage
 from bridge.report.page.times import (
     ago,
@@ -27,21 +25,11 @@ from bridge.report.page.times import (
     relative_time,
     two_unit_duration,
 )
-from bridge.report.page.view import Attention, Banner, Row, Severity, StatusLine
-from bridge.report.remedies import remedy
+from bridge.report.page.view import Attention, Banner, Headline, Row, Severity, StatusLine
 from bridge.report.status.messages import bad_write_title
 from bridge.report.status.origin import CREDENTIAL_WARNING_SECONDS
 from bridge.report.status.table import first_expiry_sentence
 from bridge.report.terminal.rows import abbreviated_list
-
-
-@dataclass(frozen=True, slots=True)
-class Headline:
-    """The sentence at the top of the status page, which says whether anything needs attention."""
-
-    tone: Severity
-    text: str
-    detail: str = ""
 
 
 def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
@@ -68,12 +56,12 @@ def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
     if not rows:
         text = "Name one below `secrets`, and let the bridge read its configuration again."
         return Headline(Severity.WAITS, "No secret is configured.", text)
+    last = _secrets_headline(bridge_state.last_report, rows)
     if bridge_state.vitals.trouble:
-        last = _secrets_headline(bridge_state.last_report, rows)
         age = ago(bridge_state.now - bridge_state.last_report.at)
         detail = "" if last.detail in ("", _ALL_WELL) else f" {last.detail}"
         return Headline(Severity.BAD, f"Not known now. {last.text}", f"That was {age}.{detail}")
-    return _secrets_headline(bridge_state.last_report, rows)
+    return last
 
 
 def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headline:
@@ -131,6 +119,7 @@ def _counts_sentence(counts: Counter[Attention]) -> str:
 def banners(bridge_state: BridgeState) -> Iterator[Banner]:
     """Yield a banner, with its remedy, for each problem that concerns all secrets."""
     leader_report = bridge_state.last_report
+    now = bridge_state.now
     if bridge_state.vitals.trouble:
         age_note = (
             f" What is shown is {two_unit_duration(bridge_state.now - leader_report.at)} old."
@@ -138,19 +127,25 @@ def banners(bridge_state: BridgeState) -> Iterator[Banner]:
             else ""
         )
         message = bridge_state.vitals.trouble
-        message = f"{message[:1].upper()}{message[1:]}"
-        text = f"{message}.{age_note} It is tried again; services keep what they have."
-        yield Banner(Severity.BAD, "The last cycle failed", text)
-    if bridge_state.vitals.outage:
-        yield from _credential_expiry_banners_in_outage(
-            bridge_state.vitals.outage, bridge_state.now
+        text = (
+            f"{message[:1].upper()}{message[1:]}.{age_note} It is tried again; services keep what"
+            " they have."
         )
+        yield Banner(Severity.BAD, "The last cycle failed", text)
+    if outage := bridge_state.vitals.outage:
+        for at, name in sorted((at, name) for name, at in outage.deadlines.items())[
+            :_MOST_DEADLINES
+        ]:
+            when = f"ends {relative_time(at - now)}" if at > now else f"ended {ago(now - at)}"
+            text = (
+                f"Its services are locked out from {exact_time(at)}, unless another bridge leads."
+            )
+            yield Banner(Severity.BAD, f"The credential of {name} {when}", text)
     if bridge_state.refused:
         text = f"The former one stays in force. {'; '.join(bridge_state.refused)}"
         yield Banner(Severity.BAD, "The new configuration is invalid", text)
     if leader_report is None or leader_report.world is None or leader_report.plan is None:
         return
-    now = bridge_state.now
     first_expiry = first_expiry_sentence(leader_report.plan.conditions, now)
     yield from _outage_and_hold_banners(leader_report.world, leader_report.plan, first_expiry)
 
@@ -171,15 +166,6 @@ def bad_write_banner(secrets: Sequence[Condition]) -> Banner:
     causes = [f"{abbreviated_list(names)}: {text}" for text, names in names_by_message.items()]
     advice = next_step(secrets[0], name="NAME")
     return Banner(Severity.BAD, bad_write_title(secrets), abbreviated_list(causes, "\n"), advice)
-
-
-def _credential_expiry_banners_in_outage(outage: Outage, now: float) -> Iterator[Banner]:
-    """Yield banners for the credentials that expire soonest while the swarm is unreachable."""
-    earliest = sorted((at, name) for name, at in outage.deadlines.items())[:_MOST_DEADLINES]
-    for at, name in earliest:
-        when = f"ends {relative_time(at - now)}" if at > now else f"ended {ago(now - at)}"
-        text = f"Its services are locked out from {exact_time(at)}, unless another bridge leads."
-        yield Banner(Severity.BAD, f"The credential of {name} {when}", text)
 
 
 def _outage_and_hold_banners(world: World, plan: Plan, first_expiry: str) -> Iterator[Banner]:

@@ -9,12 +9,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from bridge.model.cycle.conditions import LeaseCondition, ServiceCondition
+from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import TimeSpan
 from bridge.model.versions.version_name import VersionName
 from bridge.report.status.aliases import AliasSummary
-from bridge.report.status.marks import StoredNote
+from bridge.report.status.one_secret import StoredNote
 
 
 class Attention(StrEnum):
@@ -72,8 +73,7 @@ class LifetimeBar:
         left: The remaining share, from 0 to 1; None if the full duration is unknown.
         low: Whether so little of a lease is left that the page highlights the bar.
         static: Whether it is a static role's password, which Vault rotates at ``expires_at``.
-        subject: The page's word for the thing that expires, such as "lease"; unused for a static
-            role.
+        subject: The page's word for any other thing that expires, such as "lease".
     """
 
     expires_at: float
@@ -224,7 +224,6 @@ class SecretDetails:
     rotations: tuple[Rotation, ...]
     timeline: Timeline | None
     leased: bool
-    leases: tuple[LeaseCondition, ...]
     marks: tuple[StoredNote, ...]
     link: str
     aliases: tuple[AliasSummary, ...] = ()
@@ -236,14 +235,9 @@ class Row:
     """The status page's row for one secret.
 
     Attributes:
-        title: The name to show, which differs from ``name`` for a whole tree.
-        path: The secret's path or role in Vault; None if unknown.
         standing: The section of the page that shows the row.
         is_current: Whether every service is known to be on Vault's current version; None if that
             version is not known.
-        vault_version: None if Vault gave no answer.
-        created: When the value that tasks have was first written.
-        overdue: Whether that value is older than ``max_age`` allows.
         lease: Remaining lifetime of the running version's credential; None if it has none.
         quiet: Whether to omit the message, because the secret is current or a banner shows it.
         moved: How many tasks run on the newest version, and how many tasks are desired; None unless
@@ -254,44 +248,30 @@ class Row:
         vault_name: The name to show for Vault's current version; None to show only its number.
     """
 
-    name: str
-    title: str
-    path: str | None
-    state: State
+    secret: Condition
     standing: Attention
-    reason: str
-    message: str
     is_current: bool | None
-    vault_version: int | None
-    running_version: int | None
-    created: float | None
-    overdue: bool
     lease: LifetimeBar | None
     quiet: bool
     moved: tuple[int, int] | None
     services: tuple[ServiceCondition, ...]
     details: SecretDetails | None = None
     setback: str = ""
-    running_name: VersionName | None = None
     vault_name: VersionName | None = None
 
     @property
     def symbol(self) -> StatusSymbol:
         """The row's status icon. A synced secret that is overdue gets the icon for overdue."""
-        if self.overdue and self.state == State.SYNCED:
+        if self.secret.overdue and self.secret.state == State.SYNCED:
             return StatusSymbol.OVERDUE
-        return StatusSymbol(self.state.lower())
+        return StatusSymbol(self.secret.state.lower())
 
     @property
     def search_text(self) -> str:
         """The text in which the page's search looks: name, path, services and reason."""
-        names = (
-            self.name,
-            self.path or "",
-            *(service.name for service in self.services),
-            self.reason,
-        )
-        return " ".join(names).lower()
+        services = (service.name for service in self.services)
+        words = self.secret.name, str(self.secret.source or ""), *services, self.secret.reason
+        return " ".join(words).lower()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -308,6 +288,15 @@ class Section:
     count: int
     rows: tuple[Row, ...]
     causes: Mapping[str, int]
+
+
+@dataclass(frozen=True, slots=True)
+class Headline:
+    """The sentence at the top of the status page, which says whether anything needs attention."""
+
+    tone: Severity
+    text: str
+    detail: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -349,9 +338,6 @@ class PageView:
     """The content of the whole status page.
 
     Attributes:
-        tone: Severity of the headline.
-        headline: The one-line summary.
-        detail: One more sentence below the headline; may be empty.
         total: How many secrets there are.
         all_details: Whether every row includes its details. If not, only the rows named in
             ``query.open`` do.
@@ -360,12 +346,48 @@ class PageView:
     instance: str
     version: str
     now: float
-    tone: Severity
-    headline: str
-    detail: str
+    headline: Headline
     banners: tuple[Banner, ...]
     facts: tuple[StatusLine, ...]
     sections: tuple[Section, ...]
     total: int
     query: Query
     all_details: bool
+
+
+PLAIN_REASONS: dict[str, str] = {
+    Reason.UP_TO_DATE: "Up to date",
+    Reason.NEW_VERSION: "About to update",
+    Reason.ROLLING: "Updating",
+    Reason.BAKING: "Watching new tasks",
+    Reason.VERIFYING: "Verifying",
+    Reason.WAITING_FOR_TURN: "Waiting for its turn",
+    Reason.LOOKING_AGAIN: "Checking again",
+    Reason.ALIAS_SWITCHING: "Updating the alias",
+    Reason.GOING_BACK: "Rolling back",
+    Reason.WISHED: "Request pending",
+}
+"""Plain phrases for the reasons of an ordinary rotation. Other reasons are shown by their name."""
+
+_STATES: dict[str, str] = {
+    State.SYNCED: "Up to date",
+    State.ROLLING: "In progress",
+    State.HELD: "On hold",
+    State.DEGRADED: "Needs attention",
+}
+
+
+def state_in_plain_words(service: ServiceCondition) -> str:
+    """Return a service's state as a plain phrase, such as "Watching new tasks" or "On hold"."""
+    if (service.state, service.reason) == (State.SYNCED, Reason.SERVICE_UNHEALTHY):
+        return "Unhealthy"
+    if (service.state, service.reason) == (State.SYNCED, Reason.HAND_MADE_IN_USE):
+        return "Has a hand-made secret"
+    text = _STATES.get(service.state, service.state)
+    if service.phase == Phase.ROLLING_BACK and service.state != State.SYNCED:
+        text = "Rolling back"
+    elif service.state == State.ROLLING:
+        text = PLAIN_REASONS.get(service.reason, text)
+    if service.phase == Phase.DEFERRED:
+        text += ", not run yet"
+    return f"{text}, failing" if service.hidden_failure else text

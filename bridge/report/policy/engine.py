@@ -1,21 +1,10 @@
-"""The bridge's calls of the engine's API, as a table and as JSON."""
+"""The bridge's calls of the engine's API, as JSON."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Any
 
 from bridge.model.swarm.engine_rights import RIGHTS
-
-
-def engine_calls_table() -> Iterator[str]:
-    """Yield the lines of a Markdown table of the Docker API calls that the bridge may make."""
-    yield "| call | query | needed to |"
-    yield "| --- | --- | --- |"
-    for right in RIGHTS:
-        query = f"`{right.query}`" if right.query else "-"
-        off = "*Optional, not through the guard:* " if right.optional else ""
-        yield f"| `{right}` | {query} | {off}{right.why} |"
 
 
 def permitted_engine_calls_json() -> list[dict[str, Any]]:

@@ -10,14 +10,13 @@ cannot widen its own rights, no rule here reads a value, issues a credential or 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.policy_rule import Rule
-from bridge.model.versions.source import Source
 from bridge.report.policy.rules import all_bridge_rules, existing_lease_rules
 from bridge.sources.kinds import kind_of
 
@@ -49,16 +48,14 @@ def still_needed_rules(
     return by_name
 
 
-def _rules_of_credential(version: SecretVersion, vault: VaultSettings) -> Iterable[Rule]:
+def _rules_of_credential(version: SecretVersion, vault: VaultSettings) -> Iterator[Rule]:
+    """Yield the rules to read a valid credential's role, and to renew and revoke it."""
     if version.leased is None or version.leased.gone_at:
-        return ()
-    if role := version.lease_role:
-        return *_rules_to_read_role_and_revoke(role), *existing_lease_rules(vault)
-    return _rules_to_read_role_and_revoke(version.identity.source)
-
-
-def _rules_to_read_role_and_revoke(source: Source) -> Iterator[Rule]:
+        return
+    source = version.lease_role or version.identity.source
     for rule in kind_of(source).rules(source):
         reads_role = rule.capabilities == ("read",) and _ROLE_PATHS.fullmatch(rule.path)
         if reads_role or rule.path == f"{source.mount}/revoke":
             yield rule
+    if version.lease_role:
+        yield from existing_lease_rules(vault)

@@ -199,16 +199,6 @@ def all_bridge_rules(
     return tuple(dict.fromkeys(rules))
 
 
-def policy_hcl(desired: Desired, vault: VaultSettings) -> str:
-    """Return the bridge's policy as one HCL text, even if that is too large for Vault.
-
-    Raises ``InexpressiblePolicy``.
-    """
-    return policy_text(
-        _policy_header_lines(desired, vault, vault.policy), all_bridge_rules(desired, vault)
-    )
-
-
 def bridge_token_policies(
     desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()
 ) -> dict[str, str]:
@@ -232,11 +222,6 @@ def bridge_token_policies(
     )
 
 
-def reader_policy_name(vault: VaultSettings) -> str:
-    """Return the name of the policy for reading the status in Vault."""
-    return f"{vault.policy}-reader"
-
-
 def reader_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
     """Return the HCL of the policies for reading the status in Vault, by policy name.
 
@@ -252,7 +237,7 @@ def reader_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
 
     rules = status_reader_rules(desired, vault)
     return (
-        _policy_texts_by_name(reader_policy_name(vault), split_into_policies(rules), header)
+        _policy_texts_by_name(f"{vault.policy}-reader", split_into_policies(rules), header)
         if rules
         else {}
     )
@@ -398,7 +383,7 @@ def setup_writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ..
     """
     by_name = policies(desired, vault)
     vault_writes = [
-        VaultWrite.of(f"{_POLICIES}{name}", policy=hcl) for name, hcl in by_name.items()
+        VaultWrite.of(f"sys/policies/acl/{name}", policy=hcl) for name, hcl in by_name.items()
     ]
     if vault.custody and credential_issuing_rules(desired):
         vault_writes.append(custody_token_role_write(vault))
@@ -407,8 +392,6 @@ def setup_writes(desired: Desired, vault: VaultSettings) -> tuple[VaultWrite, ..
         vault_writes.append(login_role_write(desired, vault))
     return tuple(vault_writes)
 
-
-_POLICIES = "sys/policies/acl/"
 
 _PERIOD_WITH_LEASES = "168h"
 """Period of a token that owns or renews leases: it must outlast a weekend without Vault."""

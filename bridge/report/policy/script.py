@@ -102,7 +102,15 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
     creates no secret id. Raises ``InexpressiblePolicy``.
     """
     by_name = policies(desired, vault, kept)
-    roles = dict(_roles_to_check(desired, vault))
+    # For each role that the script writes: its field that lists policies, and the one it must list.
+    roles = {}
+    has_custody = vault.custody and credential_issuing_rules(desired)
+    if has_custody:
+        roles[custody_token_role_write(vault).path] = (
+            f"allowed_policies {custody_policy_name(vault)}"
+        )
+    if login_role_path(vault):
+        roles[login_role_path(vault)] = f"token_policies {vault.policy}"
     for path in roles:
         if path != encode.line(path):  # quoting would be safe, but could mislead a reviewer
             raise InexpressiblePolicy(
@@ -122,7 +130,7 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
         checks = (f"  check_role {encode.shell(path)} {policy}" for path, policy in roles.items())
         lines += ["", _GUARD, 'if [ "${1-}" != --force ]; then', *checks, "fi"]
     lines += ["", _CHECKED]
-    if vault.custody and credential_issuing_rules(desired):
+    if has_custody:
         lines += ["", *_checked_role_write(custody_token_role_write(vault))]
     for name, hcl in by_name.items():
         lines += ["", f"checked vault write sys/policies/acl/{name} policy=- <<'HCL'", f"{hcl}HCL"]
@@ -154,40 +162,24 @@ def _checked_role_write(write: VaultWrite) -> tuple[str, str]:
     return f"checked {write.command}", encode.shell("read_back", *fields)
 
 
-def _roles_to_check(desired: Desired, vault: VaultSettings) -> Iterator[tuple[str, str]]:
-    """Yield the path of each Vault role that the setup script writes, and what to check in it.
-
-    The second item holds the arguments for the script's shell function ``check_role_ttls``: the
-    role's field that lists policies, and the policy that it must list, as in
-    ``token_policies NAME``.
-    """
-    if vault.custody and credential_issuing_rules(desired):
-        path = f"auth/token/roles/{vault.custody.token_role}"
-        yield path, f"allowed_policies {custody_policy_name(vault)}"
-    if login_role_path(vault):
-        yield login_role_path(vault), f"token_policies {vault.policy}"
-
-
-def _login_setup_lines(
-    desired: Desired, vault: VaultSettings, kept: Sequence[Rule]
-) -> Iterator[str]:
-    """Yield the commands for the role that the bridge logs in as."""
-    command = login_command(desired, vault, kept)
+def _login_setup_lines(desired: Desired, vault: VaultSettings, kept: Sequence[Rule]) -> list[str]:
+    """Return the commands for the role that the bridge logs in as."""
     role = login_role_path(vault)
-    if role:
-        command = "\n".join(_checked_role_write(login_role_write(desired, vault, kept)))
+    if not role:
+        return ["", login_command(desired, vault, kept)]
+    writing = ["", _BIND, *_checked_role_write(login_role_write(desired, vault, kept))]
     if not vault.auth.secret_id:
-        yield from ("", *([_BIND] if role else []), command)
-        return
-    yield from (
+        return writing
+    return [
         "",
         "# Enable AppRole, unless Vault has it already.",
         *enable_approle_commands(vault),
-    )
-    yield from ("", _BIND, command, "")
-    yield "# Then put the role id and a secret id into the bridge's files or Docker secrets:"
-    yield encode.comment(f"  vault read -field=role_id {encode.shell(f'{role}/role-id')}")
-    yield encode.comment(f"  vault write -f -field=secret_id {encode.shell(f'{role}/secret-id')}")
+        *writing,
+        "",
+        "# Then put the role id and a secret id into the bridge's files or Docker secrets:",
+        encode.comment(f"  vault read -field=role_id {encode.shell(f'{role}/role-id')}"),
+        encode.comment(f"  vault write -f -field=secret_id {encode.shell(f'{role}/secret-id')}"),
+    ]
 
 
 def default_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[str]:

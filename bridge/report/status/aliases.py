@@ -25,48 +25,44 @@ class AliasSummary:
 
     name: str
     file: str | None
-    version: int | None
+    version: VersionName | None
     services: tuple[str, ...]
-    restarts: tuple[str, ...] = ()
-    version_name: VersionName | None = None
+    restarts: tuple[str, ...]
 
     @property
     def version_text(self) -> str:
         """The version that the alias holds, as text."""
         if self.version is None:
             return "no known version"
-        name = self.version_name or VersionName(self.version)
-        if name.docker_name == self.name:  # an adopted alias is its own version
-            return name.note or "a hand-made value"
-        return str(name)
+        if self.version.docker_name == self.name:  # an adopted alias is its own version
+            return self.version.note or "a hand-made value"
+        return str(self.version)
 
     def __str__(self) -> str:
         users = f", in the spec of {', '.join(self.services)}" if self.services else ""
-        parts = [f"{self.name} holds {self.version_text}{users}"]
-        if self.restarts:
-            services = ", ".join(self.restarts)
-            parts.append(
-                f"the next deploy that names it restarts {services} regardless of `rollout.windows`"
-            )
-        return "; ".join(parts)
+        text = f"{self.name} holds {self.version_text}{users}"
+        if services := ", ".join(self.restarts):
+            text += f"; the next deploy that names it restarts {services}"
+            text += " regardless of `rollout.windows`"
+        return text
 
 
 def alias_summaries(name: str, swarm: SwarmView, instance: str) -> tuple[AliasSummary, ...]:
     """Return a secret's aliases sorted by name, including those that are no longer configured."""
-    lines = []
+    summaries = []
     for alias in sorted(swarm.aliases_of(instance, name), key=lambda alias: alias.name):
         version = swarm.version_by_id.get(alias.version_id or "")
         services = swarm.services_by_alias.get(alias.id, ())
-        line = AliasSummary(
-            name=alias.name,
-            file=alias.file or None,
-            version=version.identity.version if version else None,
-            version_name=version.name if version else None,
-            services=tuple(sorted(service.name for service in services)),
-            restarts=tuple(service.name for service in services_restarted_by_deploy(alias, swarm)),
+        summaries.append(
+            AliasSummary(
+                name=alias.name,
+                file=alias.file or None,
+                version=version.name if version else None,
+                services=tuple(sorted(service.name for service in services)),
+                restarts=tuple(each.name for each in services_restarted_by_deploy(alias, swarm)),
+            )
         )
-        lines.append(line)
-    return tuple(lines)
+    return tuple(summaries)
 
 
 def services_restarted_by_next_deploy(name: str, swarm: SwarmView, instance: str) -> list[str]:
@@ -87,7 +83,7 @@ def with_aliases(status: dict[str, Any], swarm: SwarmView, instance: str) -> dic
             {
                 "name": alias.name,
                 "file": alias.file,
-                "version": alias.version,
+                "version": alias.version.number if alias.version else None,
                 "services": list(alias.services),
             }
             for alias in alias_summaries(secret["name"], swarm, instance)

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from bridge.errors import Exit
+from bridge.model.cycle.changes import Forecast
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import UNREACHABLE, Reason, State
-
-if TYPE_CHECKING:
-    from bridge.model.cycle.changes import Forecast
 
 
 def exit_code(plan: Plan | Forecast) -> Exit:
@@ -20,8 +17,14 @@ def exit_code(plan: Plan | Forecast) -> Exit:
     if not isinstance(plan, Plan):
         failures = (service.reason for _, service in plan.failed)
         return _highest_exit_code(_without_holds_for_hand_made_secrets(plan.holds), failures)
-    holds = (hold for hold in plan.holds if not hold.waits)
-    return _highest_exit_code(holds, _failure_reasons(plan))
+    reasons = []
+    for condition in plan.conditions:
+        if condition.has_lost_credential:
+            reasons.append(Reason.CREDENTIAL_ENDED)  # logins fail until the replacement has arrived
+        if condition.state == State.DEGRADED:
+            reasons.append(condition.reason)  # its service may have been removed
+        reasons += (service.failure.reason for service in condition.services if service.failure)
+    return _highest_exit_code((hold for hold in plan.holds if not hold.waits), reasons)
 
 
 def sync_exit_code(plan: Plan) -> Exit:
@@ -35,18 +38,6 @@ def sync_exit_code(plan: Plan) -> Exit:
 def _without_holds_for_hand_made_secrets(holds: Iterable[Hold]) -> tuple[Hold, ...]:
     # Pipelines run `plan` and `sync` first, and a failure would block the deploy that fixes this.
     return tuple(hold for hold in holds if hold.reason != Reason.HAND_MADE_IN_USE)
-
-
-def _failure_reasons(plan: Plan) -> Iterator[Reason]:
-    """Yield the reason of each failure: invalid credentials, degraded secrets, failing services."""
-    for condition in plan.conditions:
-        if condition.has_lost_credential:
-            yield Reason.CREDENTIAL_ENDED  # logins fail until the replacement has arrived
-        if condition.state == State.DEGRADED:
-            yield condition.reason  # its service may have been removed
-        for service in condition.services:
-            if service.failure:
-                yield service.failure.reason
 
 
 def _highest_exit_code(holds: Iterable[Hold], failures: Iterable[Reason]) -> Exit:

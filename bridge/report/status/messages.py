@@ -197,11 +197,8 @@ def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterato
     name = "NAME" if conditions[1:] else ""
     services = {service for condition in conditions for service in affected_services(condition)}
     service = services.pop() if len(services) == 1 else ""
-    names_by_lines: dict[tuple[str, ...], list[str]] = {}
-    for condition in conditions:
-        if lines := _steps_as_lines(condition, layout, name, service):
-            names_by_lines.setdefault(lines, []).append(condition.name)
-    for (first, *others), names in names_by_lines.items():
+    steps = ((_steps_as_lines(c, layout, name, service), c.name) for c in conditions)
+    for (first, *others), names in group_by_key(pair for pair in steps if pair[0]).items():
         yield (
             f"  To do{f' for {abbreviated_list(names)}' if len(names) < len(conditions) else ''}: "
             f"{first}"

@@ -1,12 +1,17 @@
-"""Prints one secret in full: its versions, services, aliases, rollouts and stored notes."""
+"""Prints one secret in full: its versions, services, aliases, rollouts and stored notes.
+
+The notes are its pauses, approvals and quarantines. The status page shows them too, as "Marks".
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import chain
 from typing import Any
 
 from rich.console import Console
-from rich.table import Table
+from rich.table import Column, Table
 from rich.text import Text
 
 from bridge.model.configuration.desired import AskedBy
@@ -18,12 +23,17 @@ from bridge.model.stored.history import (
     without_quarantines_from_adoption,
 )
 from bridge.model.stored.marks import FAILURE_CAUSES
+from bridge.model.stored.requests import RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, group_by_key
-from bridge.model.text.times import parse_seconds, rounded_duration_text
+from bridge.model.text.times import (
+    parse_seconds,
+    parse_seconds_or_none,
+    rounded_duration_text,
+    timestamp,
+)
 from bridge.model.vault.view import NOT_QUERIED
 from bridge.report.status.aliases import alias_summaries, services_restarted_by_next_deploy
-from bridge.report.status.marks import stored_notes_of
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import (
     age_text,
@@ -34,7 +44,13 @@ from bridge.report.status.table import (
     task_count_text,
     unchecked_credential_lines,
 )
-from bridge.report.terminal.rows import STYLE_BY_STATE, abbreviated_list, print_table, print_wrapped
+from bridge.report.terminal.rows import (
+    STYLE_BY_STATE,
+    abbreviated_list,
+    new_table,
+    print_table,
+    print_wrapped,
+)
 from bridge.report.unconfirmed_users import unconfirmed_users_lines
 
 _MAPPING_ORIGINS = {
@@ -117,9 +133,7 @@ def _outranked_finding_lines(condition: Condition, printed: str) -> list[str]:
     The condition of a secret or service shows only its most important finding. These lines show the
     other findings, except those whose message is already in ``printed``.
     """
-    findings = list(condition.outranked)
-    for service in condition.services:
-        findings += service.outranked
+    findings = chain(condition.outranked, *(service.outranked for service in condition.services))
     new = (f for f in findings if f.message not in printed and f.message != NOT_QUERIED.message)
     lines = []
     for (message, reason), alike in group_by_key(((f.message, f.reason), f) for f in new).items():
@@ -144,18 +158,12 @@ def _swarm_message_lines(condition: Condition, swarm: SwarmView) -> list[str]:
     return lines
 
 
-def _empty_table(*titles: str) -> Table:
-    table = Table(box=None, pad_edge=False, header_style="bold")
-    for title in titles:
-        table.add_column(title, no_wrap=title != "USED BY", overflow="fold")
-    return table
-
-
 def _version_table(
     versions: Sequence[SecretVersion], condition: Condition, swarm: SwarmView, now: float
 ) -> Table:
-    table = _empty_table(
-        "VERSION", "DOCKER SECRET", "MADE IN VAULT", "MIRRORED", "STANDING", "USED BY"
+    titles = "VERSION", "DOCKER SECRET", "MADE IN VAULT", "MIRRORED", "STANDING"
+    table = new_table(
+        *(Column(t, no_wrap=True) for t in titles), Column("USED BY", overflow="fold")
     )
     for version in without_quarantines_from_adoption(versions):
         identity = version.identity
@@ -230,7 +238,8 @@ def version_state(version: SecretVersion) -> str:
 
 
 def _service_table(condition: Condition, now: float) -> Table:
-    table = _empty_table("SERVICE", "VERSION", "TASKS", "CHANGED", "STATE", "REASON", "NAMED IN")
+    titles = "SERVICE", "VERSION", "TASKS", "CHANGED", "STATE", "REASON", "NAMED IN"
+    table = new_table(*(Column(title, no_wrap=True) for title in titles))
     for service in condition.services:
         changed = f"{age_text(service.changed, now)} ago" if service.changed is not None else "-"
         table.add_row(
@@ -294,3 +303,89 @@ def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -
         "marks": [str(mark) for mark in stored_notes_of(condition.name, versions, swarm)],
         "next_deploy_restarts": services_restarted_by_next_deploy(condition.name, swarm, instance),
     }
+
+
+@dataclass(frozen=True, slots=True)
+class StoredNote:
+    """A fact that the swarm stores about a secret, such as a pause, approval or quarantine.
+
+    Attributes:
+        at: When it was stored, seconds since the epoch; None if unknown.
+    """
+
+    what: str
+    at: float | None
+    why: str
+
+    def __str__(self) -> str:
+        when = f" ({timestamp(self.at)})" if self.at is not None else ""
+        return f"{self.what}{when}" + (f": {self.why}" if self.why else "")
+
+
+def stored_notes_of(
+    name: str, versions: Iterable[SecretVersion], swarm: SwarmView
+) -> tuple[StoredNote, ...]:
+    """Return a secret's pauses, requests, approvals, refusals and quarantines, for display.
+
+    The notes about the whole secret come first, and then those about each version.
+    """
+    return (*_notes_on_whole_secret(name, swarm), *_notes_on_versions(versions, swarm))
+
+
+def _notes_on_whole_secret(name: str, swarm: SwarmView) -> Iterator[StoredNote]:
+    if pause := pause_of(swarm.pauses, name):
+        scope = "all secrets" if "" in swarm.pauses else "this secret"
+        yield StoredNote(
+            f"{_operator(pause.by)}: pause of {scope}",
+            parse_seconds_or_none(pause.at),
+            pause.why,
+        )
+    if verdict := swarm.verdicts.get(name):
+        text = f"v{verdict.identity.version} is refused ({verdict.reason})"
+        yield StoredNote(text, None, verdict.message)
+    if request := swarm.operator_requests.get(name):
+        for command in (request, *request.then):
+            yield StoredNote(
+                f"{_operator(command.by)}: {command.text}",
+                parse_seconds_or_none(command.at),
+                command.why,
+            )
+        if request.refused:
+            yield StoredNote(f"Refused: {request.do}", None, request.refused)
+    if approval := swarm.approvals.get(name):
+        text = f"{_operator(approval.by)}: approve v{approval.version}"
+        if approval.outside_windows:
+            text += " outside windows"
+        yield StoredNote(text, parse_seconds_or_none(approval.at), approval.why)
+    if fields := swarm.fields.get(name):
+        yield StoredNote(
+            f"{_operator(fields.by)}: apply file fields",
+            parse_seconds_or_none(fields.at),
+            fields.refused,
+        )
+    if refusal := swarm.refusals.get(name):
+        text = f"Refused by a server: {refusal.reason}"
+        yield StoredNote(text, parse_seconds_or_none(refusal.at), refusal.message)
+
+
+def _notes_on_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[StoredNote]:
+    for version in without_quarantines_from_adoption(tuple(versions)):
+        label = str(version.name)
+        if (request := version.operator_request) and not version.is_quarantined_for_all:
+            text = f"{_operator(request.by)}: `{request.do}` chose {label} for the services"
+            if request.do in (RequestCommand.ROTATE, RequestCommand.RESYNC):
+                text = f"{_operator(request.by)}: `{request.do}` created {label}"
+            yield StoredNote(text, parse_seconds_or_none(request.at), request.why)
+        if version.deletion:
+            yield StoredNote(f"{label} is {version.deletion} in Vault", None, "")
+        for mark in VersionHistory(version).quarantines_and_blocks():
+            service = swarm.service_by_id.get(mark.service_id)
+            name = service.name if service else mark.service_id
+            if mark.service_id in swarm.removed_service_ids(version):
+                name = "a removed service"
+            subject = f"{label} on {name}" if name else label
+            yield StoredNote(f"{subject} {mark.what}", parse_seconds_or_none(mark.at), mark.why)
+
+
+def _operator(name: str) -> str:
+    return f"Operator {name}" if name else "Operator"

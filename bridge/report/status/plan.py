@@ -18,8 +18,7 @@ from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
-from bridge.report.next_step import next_step, next_step_for_service
-from bridge.report.remedies import remedy
+from bridge.report.next_step import next_step, next_step_for_service, remedy
 from bridge.report.terminal.rows import (
     DONE,
     FAILED,
@@ -137,12 +136,11 @@ def print_plan(
         # No service notices the bridge's internal actions.
         internal = (a for a in chain(*plan.chains) if not is_shown_as_change(a))
         print_rows((TerminalRow(".", a.summary, a.reason, "dim") for a in internal), console)
+    if rows:
+        print_wrapped("", console)
     if not any(forecast.counts.values()):
-        if forecast.notices:
-            print_wrapped("", console)
         print_wrapped(_no_changes_line(forecast), console)
         return
-    print_wrapped("", console)
     head = "Plan" if forecast.changes else "Nothing to start now"
     print_wrapped(f"{head}: {plan_summary(forecast)}.", console, style="bold")
     for line in _remarks_below_summary(forecast, max_in_flight):
@@ -215,18 +213,20 @@ def _service_rows(
     """Yield a row for each service, followed by the remedy if the service is degraded."""
     conditions = {condition.name: condition for condition in forecast.conditions}
     for secret, service in services:
-        text = f"{secret}: {service.reason}: {service.message}".rstrip(": ")
-        yield TerminalRow(mark, service.name, text, style)
+        yield TerminalRow(mark, service.name, f"{secret}: {_reason_with_message(service)}", style)
         if service.state != State.DEGRADED or secret not in conditions:
             continue
         if to_do := next_step_for_service(conditions[secret], service):
             yield TerminalRow(" ", "", f"To do: {to_do}")
 
 
+def _reason_with_message(cause: Hold | Condition | ServiceCondition) -> str:
+    return f"{cause.reason}: {cause.message}" if cause.message else cause.reason
+
+
 def _waiting_secret_rows(forecast: Forecast) -> Iterator[TerminalRow]:
     for condition in forecast.waiting:
-        text = f"{condition.reason}: {condition.message}".rstrip(": ")
-        yield TerminalRow("…", condition.name, text)
+        yield TerminalRow("…", condition.name, _reason_with_message(condition))
 
 
 def _held_rows(forecast: Forecast, *, verbose: bool) -> Iterator[TerminalRow]:
@@ -252,8 +252,16 @@ def _hold_and_to_do_rows(
     conditions = {condition.name: condition for condition in forecast.conditions}
     given = {""}
     for alike in groups:
-        yield _hold_row(alike, mark, style)
         hold = alike[0]
+        subject = hold.secret or "all secrets"
+        text = _reason_with_message(hold)
+        if alike[1:]:
+            subject = counted(len(alike), "secret")
+            text += f" ({abbreviated_list([each.secret for each in alike])})"
+        elif hold.service:
+            subject = hold.service
+            text = f"{hold.secret}: {text}"
+        yield TerminalRow(mark, subject, text, style)
         name = "NAME" if alike[1:] else hold.secret
         to_do = remedy(hold.reason, name, kind="")
         if condition := conditions.get(hold.secret):
@@ -262,19 +270,6 @@ def _hold_and_to_do_rows(
         if to_do not in given and not hold.waits:
             given.add(to_do)
             yield TerminalRow(" ", "", f"To do: {to_do}")
-
-
-def _hold_row(holds: Sequence[Hold], mark: str, style: str = "") -> TerminalRow:
-    """Return one output row for a single hold, or for holds of several secrets with one cause."""
-    hold, names = holds[0], [hold.secret for hold in holds]
-    text = f"{hold.reason}: {hold.message}"
-    if len(holds) > 1:
-        return TerminalRow(
-            mark, counted(len(names), "secret"), f"{text} ({abbreviated_list(names)})", style
-        )
-    if hold.service:
-        return TerminalRow(mark, hold.service, f"{hold.secret}: {text}", style)
-    return TerminalRow(mark, hold.secret or "all secrets", text, style)
 
 
 # --- in a merge request ---------------------------------------------------------------------------
@@ -341,19 +336,13 @@ def plan_json(plan: Plan, forecast: Forecast) -> dict[str, Any]:
             }
             for action in chain(*plan.chains)
         ],
-        "holds": [_hold_json(hold) for hold in plan.holds],
-        "notices": [_hold_json(notice) for notice in plan.notices],
+        "holds": [_cause_json(h.secret, h.service, h) for h in plan.holds],
+        "notices": [_cause_json(h.secret, h.service, h) for h in plan.notices],
         "changes": [change_json(change) for change in forecast.changes],
-        "held": [_hold_json(hold) for hold in forecast.holds],
-        "under_way": [
-            _reason_and_message_json(secret, s.name, s) for secret, s in forecast.under_way
-        ]
-        + [
-            _reason_and_message_json(c.name, "", c)
-            for c in forecast.waiting
-            if c.state == State.ROLLING
-        ],
-        "failed": [_reason_and_message_json(secret, s.name, s) for secret, s in forecast.failed],
+        "held": [_cause_json(h.secret, h.service, h) for h in forecast.holds],
+        "under_way": [_cause_json(secret, s.name, s) for secret, s in forecast.under_way]
+        + [_cause_json(c.name, "", c) for c in forecast.waiting if c.state == State.ROLLING],
+        "failed": [_cause_json(secret, s.name, s) for secret, s in forecast.failed],
         "counts": dict(forecast.counts),
         "estimated_seconds": ceil(forecast.duration),
     }
@@ -381,11 +370,7 @@ def change_json(change: Change) -> dict[str, Any]:
     }
 
 
-def _hold_json(hold: Hold) -> dict[str, Any]:
-    return _reason_and_message_json(hold.secret, hold.service, hold)
-
-
-def _reason_and_message_json(
+def _cause_json(
     secret: str, service: str, cause: Hold | Condition | ServiceCondition
 ) -> dict[str, Any]:
     return {"secret": secret, "service": service, "reason": cause.reason, "message": cause.message}

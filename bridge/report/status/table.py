@@ -8,13 +8,13 @@ from itertools import dropwhile
 from typing import Any
 
 from rich.console import Console
-from rich.table import Table
+from rich.table import Column, Table
 from rich.text import Text
 
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
 from bridge.model.swarm.view import group_by_key
-from bridge.model.text.times import rounded_duration_text, timestamp
+from bridge.model.text.times import rounded_duration_text, timestamp, timestamp_or_none
 from bridge.model.versions.source import HAND_MADE_VERSION, InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
 from bridge.report.next_step import (
@@ -30,6 +30,7 @@ from bridge.report.terminal.rows import (
     HELD,
     STYLE_BY_STATE,
     abbreviated_list,
+    new_table,
     print_table,
     print_wrapped,
 )
@@ -51,15 +52,15 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "running_name": _docker_name(condition.running_name),
                 "unused_names": [name.short for name in condition.unused_names],
                 "unused_fields": {name.short: list(fs) for name, fs in condition.unused_fields},
-                "created": _timestamp_or_none(condition.created),
+                "created": timestamp_or_none(condition.created),
                 "failing": list(condition.failing_services),
                 "cause": condition.root_reason,
                 "to_do": _to_do_text(condition),
                 "stale_deploy": _stale_deploy_message(condition),
                 "unchecked": condition.unchecked,
                 "overdue": condition.overdue,
-                "overdue_at": _timestamp_or_none(condition.overdue_at),
-                "changed": _timestamp_or_none(condition.changed),
+                "overdue_at": timestamp_or_none(condition.overdue_at),
+                "changed": timestamp_or_none(condition.changed),
                 "leases": [_lease_json(lease) for lease in condition.leases],
                 "services": [
                     {
@@ -71,7 +72,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                         "message": service.message,
                         "tasks_ready": service.tasks[0] if service.tasks else None,
                         "tasks_desired": service.tasks[1] if service.tasks else None,
-                        "changed": _timestamp_or_none(service.changed),
+                        "changed": timestamp_or_none(service.changed),
                         "asked_by": service.asked_by,
                         "phase": service.phase,
                         "failure": asdict(service.failure) if service.failure else None,
@@ -109,15 +110,11 @@ def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
         "next": lease.next,
         "message": lease.because,
         "because": lease.because,
-        "lease_ends": _timestamp_or_none(lease.lease_expires_at),
-        "custody_ends": _timestamp_or_none(lease.custody_expires_at),
-        "hard_end": _timestamp_or_none(lease.max_expiry),
-        "next_at": _timestamp_or_none(lease.next_at),
+        "lease_ends": timestamp_or_none(lease.lease_expires_at),
+        "custody_ends": timestamp_or_none(lease.custody_expires_at),
+        "hard_end": timestamp_or_none(lease.max_expiry),
+        "next_at": timestamp_or_none(lease.next_at),
     }
-
-
-def _timestamp_or_none(at: float | None) -> str | None:
-    return None if at is None else timestamp(at)
 
 
 _MAX_LISTED = 20
@@ -193,7 +190,11 @@ def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     overdue = [c.name for c in conditions if c.overdue and c.reason != Reason.OVERDUE]
     if overdue:
         yield f"Overdue for rotation as well: {', '.join(overdue)}"
-    unused = [_unused_versions_text(c) for c in conditions if c.unused or c.unused_names]
+    unused = [
+        ", ".join(_full_version_name(c, name) for name in c.unused_names)
+        for c in conditions
+        if c.unused_names
+    ]
     unused += [
         f"{' and '.join(fields)} of {_full_version_name(c, name)}"
         for c in conditions
@@ -224,12 +225,6 @@ def _former_versions_still_needed(condition: Condition) -> list[VersionName]:
     in_use = {condition.running_version, *(service.version for service in condition.services)}
     # Once all services have the newest version, any former one may be their rollback target.
     return list(dropwhile(lambda name: name.number not in in_use, former)) or former
-
-
-def _unused_versions_text(condition: Condition) -> str:
-    """Return a secret's unused versions, as in ``db_v8 (version 1 in Vault), db_v2``."""
-    names = condition.unused_names or tuple(map(VersionName, condition.unused))
-    return ", ".join(_full_version_name(condition, name) for name in names)
 
 
 def _full_version_name(condition: Condition, name: VersionName) -> str:
@@ -288,8 +283,6 @@ _BEFORE_EXPIRY = {
 
 def _status_table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
     """Return the table. It has a column for leases only if there are any."""
-    table = Table(box=None, pad_edge=False, header_style="bold")
-    table.add_column("SECRET", overflow="fold")
     endings = {lease.invalidated_by for condition in conditions for lease in condition.leases}
     expiry_title = _EXPIRY_TITLES[min(endings)] if len(endings) == 1 else "TTL"
     titles = ["VAULT", "RUNNING", "STATE", "REASON", "TASKS", "CHANGED"]
@@ -298,9 +291,9 @@ def _status_table(conditions: list[Condition], now: float, *, wide: bool) -> Tab
         "AGE",
         *(["KEPT", "MADE IN VAULT", "PATH"] if wide else []),
     ]
-    for title in titles:
-        right = title in ("AGE", "CHANGED", expiry_title)
-        table.add_column(title, no_wrap=True, justify="right" if right else "left")
+    right = "AGE", "CHANGED", expiry_title
+    columns = (Column(t, no_wrap=True, justify="right" if t in right else "left") for t in titles)
+    table = new_table(Column("SECRET", overflow="fold"), *columns)
     for condition in conditions:
         table.add_row(*_secret_row_cells(condition, now, leased=bool(endings), wide=wide))
         for service in condition.services:
@@ -319,22 +312,25 @@ def _status_table(conditions: list[Condition], now: float, *, wide: bool) -> Tab
 def _secret_row_cells(
     condition: Condition, now: float, *, leased: bool, wide: bool
 ) -> list[str | Text]:
-    names = condition.version_names or map(VersionName, condition.versions)
-    kept = " ".join(name.short for name in names) or "-"
+    lease = condition.running_lease
+    expires = lease.expires if lease and not condition.has_lost_credential else None
     running = short_name(condition.running_name, condition.running_version)
+    state = Text(condition.state, style=STYLE_BY_STATE[condition.state])
     cells: list[str | Text] = [
         Text(condition.shown_name, style="bold"),
         short_name(None, condition.vault_version),
         _running_version_cell(running, condition.running_version),
-        _styled_state(condition.state) + (", unchecked" if condition.unchecked else ""),
+        state + (", unchecked" if condition.unchecked else ""),
         reason_text(condition),
         "",
         age_text(condition.changed, now),
-        *([_remaining_lease_time_text(condition, now)] if leased else []),
+        *([rounded_duration_text(expires - now) if expires else "-"] if leased else []),
         Text(age_text(condition.created, now), style=HELD if condition.overdue else ""),
     ]
     if wide:
-        made = _timestamp_or_none(condition.created) or "-"
+        names = condition.version_names or map(VersionName, condition.versions)
+        kept = " ".join(name.short for name in names) or "-"
+        made = timestamp_or_none(condition.created) or "-"
         cells += [kept, made, Text(str(condition.source or "-"))]
     return cells
 
@@ -357,14 +353,6 @@ def _running_version_cell(name: str, number: int | None) -> str:
 def task_count_text(service: ServiceCondition) -> str:
     """Return how many of the desired tasks run, as Docker writes it: ``2/3``."""
     return "{}/{}".format(*service.tasks) if service.tasks else "-"
-
-
-def _remaining_lease_time_text(condition: Condition, now: float) -> str:
-    """Return how long the credential of the running version remains valid if nobody renews it."""
-    lease = condition.running_lease
-    if lease is None or lease.expires is None or condition.has_lost_credential:
-        return "-"
-    return rounded_duration_text(lease.expires - now)
 
 
 def lease_lines(condition: Condition, now: float, *, limits: bool = False) -> list[str]:
@@ -406,9 +394,7 @@ def why_next_lease_action_is_due(lease: LeaseCondition) -> str:
     If the reason is an approaching expiry, the text omits the time of that expiry, because the
     output already shows it on the same line.
     """
-    if not lease.by_expiry:
-        return lease.because
-    return _BEFORE_EXPIRY[lease.invalidated_by]
+    return _BEFORE_EXPIRY[lease.invalidated_by] if lease.by_expiry else lease.because
 
 
 def max_ttl_and_custody_expiries(lease: LeaseCondition) -> list[tuple[str, float]]:
@@ -427,25 +413,12 @@ def max_ttl_and_custody_expiries(lease: LeaseCondition) -> list[tuple[str, float
     return limits
 
 
-def _credential_identifiers(lease: LeaseCondition) -> list[str]:
-    """Return the texts that identify a credential: its static role, serial number and user.
-
-    The lease id is never included, because it could be used to revoke the credential.
-    """
-    role = [f"static role {lease.role}"] if lease.static else []
-    role += [f"serial {lease.serial}"] if lease.serial else []
-    return role + ([f"user {lease.user}"] if lease.user else [])
-
-
-def _styled_state(state: State) -> Text:
-    return Text(state, style=STYLE_BY_STATE[state])
-
-
 def state_cell(service: ServiceCondition) -> Text:
     """Return a service's state as a cell of a table."""
+    style = STYLE_BY_STATE[service.state]
     if service.shown_state != service.state:
-        return Text(service.shown_state, style=FAILED if service.failure else HELD)
-    return _styled_state(service.state)
+        style = FAILED if service.failure else HELD
+    return Text(service.shown_state, style=style)
 
 
 def age_text(created: float | None, now: float) -> str:
@@ -477,3 +450,10 @@ def first_expiry_sentence(conditions: Iterable[Condition], now: float) -> str:
         else f"expired {rounded_duration_text(now - at)} ago"
     )
     return f"No lease is renewed meanwhile: the first, of {name}, {when}, at {timestamp(at)}."
+
+
+def _credential_identifiers(lease: LeaseCondition) -> list[str]:
+    """Return the texts that identify a credential, except its lease id, which could revoke it."""
+    role = lease.role if lease.static else ""
+    names = {"static role": role, "serial": lease.serial, "user": lease.user}
+    return [f"{word} {name}" for word, name in names.items() if name]

@@ -69,10 +69,11 @@ def print_rows(rows: Iterable[TerminalRow], console: Console) -> None:
             line = f"  {row.mark} {row.name:<{width}}  {row.text}"
             console.print(Text(line.rstrip()), soft_wrap=True)
         return
-    table = Table.grid()
-    table.add_column(no_wrap=True)
-    table.add_column(overflow="fold", max_width=_MAX_NAME_WIDTH)
-    table.add_column(overflow="fold")
+    table = Table.grid(
+        Column(no_wrap=True),
+        Column(overflow="fold", max_width=_MAX_NAME_WIDTH),
+        Column(overflow="fold"),
+    )
     for row in rows:
         mark = Text.assemble("  ", (row.mark, row.style), " ")
         lines = wrapped(row.text, console.width - width - len("  x   "))
@@ -111,17 +112,14 @@ def _padded_cells(column: Column) -> list[str]:
     return [pad(cell, len(cell) + width - cell_len(cell)) for cell in cells]
 
 
+def new_table(*columns: Column) -> Table:
+    """Return a table without borders or rows."""
+    return Table(*columns, box=None, pad_edge=False, header_style="bold")
+
+
 def _without_column(table: Table, title: str) -> Table:
     columns = [column for column in table.columns if column.header != title]
-    narrower = Table(box=None, pad_edge=False, header_style=table.header_style)
-    for column in columns:
-        narrower.add_column(
-            column.header,
-            justify=column.justify,
-            no_wrap=column.no_wrap,
-            overflow=column.overflow,
-            max_width=column.max_width,
-        )
+    narrower = new_table(*(column.copy() for column in columns))
     for cells in zip(*(column.cells for column in columns), strict=True):
         narrower.add_row(*cells)
     return narrower

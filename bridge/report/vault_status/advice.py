@@ -26,13 +26,14 @@ from bridge.model.advice.step import (
     Command,
     ReplaceIssuer,
     Shell,
+    SourceTrait,
     Step,
     Steps,
     Undelete,
     Wait,
     Write,
+    traits_of_source_type,
 )
-from bridge.model.advice.traits import SourceTrait, traits_of_source_type
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition

@@ -29,7 +29,7 @@ from bridge.model.reasons import NOT_CONFIGURED, Reason, ReasonFamily, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.links import LinkedObjects, changed_keys, secret_key
 from bridge.model.swarm.view import group_by_key
-from bridge.model.text.times import timestamp
+from bridge.model.text.times import timestamp, timestamp_or_none
 from bridge.model.vault.view import NOT_READ_YET
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import InvalidatedBy, Source
@@ -473,10 +473,10 @@ class _SecretStatusBuilder:
             fields=() if self.source.leased else tuple(sorted(fields or ())),
             resumes=self._resume_time(current),
             certificates=valid_certificates(versions),
-            created=_timestamp_or_none(condition.created),
+            created=timestamp_or_none(condition.created),
             overdue=condition.overdue,
-            overdue_at=_timestamp_or_none(condition.overdue_at),
-            expires=_timestamp_or_none(_credential_expiry(condition, swarm.as_of)),
+            overdue_at=timestamp_or_none(condition.overdue_at),
+            expires=timestamp_or_none(_credential_expiry(condition, swarm.as_of)),
             cause=condition.root_reason,
             answers=tuple(self._fulfilled_rotation_requests(complete, current)),
             lost=condition.has_lost_credential,
@@ -697,10 +697,6 @@ def _credential_expiry(condition: Condition, now: float) -> float | None:
         return lease.max_expiry or lease.lease_expires_at
     # Round down: each lookup gives a slightly different time, which would cause a write to Vault.
     return lease.max_expiry and lease.max_expiry // 60 * 60
-
-
-def _timestamp_or_none(at: float | None) -> str | None:
-    return None if at is None else timestamp(at)
 
 
 def _as_write(version: SecretVersion) -> Version:

@@ -12,11 +12,11 @@ from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.loop import Loop
 from bridge.model.cycle.plan import Plan
-from bridge.report.policy import policy_hcl
-from bridge.report.status import status_json
+from bridge.report.status.table import status_json
 from bridge.sources import kinds
 from tests.integration.plain_kind.kind import Plain
 from tests.support.lab import Lab
+from tests.support.policies import policy_hcl
 
 pytestmark = pytest.mark.unguarded("only this process knows the kind")
 

@@ -12,12 +12,12 @@ from bridge.model.configuration.settings import DockerSettings, Settings, VaultS
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.vault.folder import UnbatchedReason
 from bridge.observe.vault.read import read_vault_view
-from bridge.report.policy.rules import policy_hcl
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
 from bridge.sources.units import ReadUnits
 from tests.support.builders import desired_of, wanted
 from tests.support.fakes import Clock, FakeVault
+from tests.support.policies import policy_hcl
 
 DESIRED = desired_of(
     secrets=[

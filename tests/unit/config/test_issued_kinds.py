@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bridge.report.policy import all_bridge_rules, credential_issuing_rules
+from bridge.report.policy.rules import all_bridge_rules, credential_issuing_rules
 from tests.unit.config.samples import CANARY, Read
 
 _BASE = """\

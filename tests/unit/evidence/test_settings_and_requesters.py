@@ -14,7 +14,6 @@ from bridge.model.configuration.settings import AuditSettings, TransitKey
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.audit_head import AuditHead
 from bridge.model.stored.requests import Approval, OperatorRequest, Pause, RequestCommand
-from bridge.report.policy.rules import policy_hcl
 from bridge.runtime.processes import this_account
 from bridge.sources.kv.metadata import parse_kv_metadata
 from tests.support.builders import (
@@ -25,6 +24,7 @@ from tests.support.builders import (
     service_of,
     world_of,
 )
+from tests.support.policies import policy_hcl
 
 GOOD = {"vault-bridge.good": "2026-11-01T00:00:00Z"}
 

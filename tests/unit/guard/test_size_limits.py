@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.config.secrets import MAX_FILES
-from bridge.decide.status.vault_errors import MAX_PUBLISHED_ERRORS, MAX_PUBLISHED_TEXT_LENGTH
+from bridge.decide.status.refusals import MAX_PUBLISHED_ERRORS, MAX_PUBLISHED_TEXT_LENGTH
 from bridge.guard.rules import GuardRules
 from bridge.guard.server import MAX_BODY
 from bridge.model.content import payload

@@ -48,7 +48,7 @@ def status_of(scene, **options):
 
 
 def rows_of(view):
-    return {row.name: row for section in view.sections for row in section.rows}
+    return {row.secret.name: row for section in view.sections for row in section.rows}
 
 
 @pytest.fixture(scope="module")
@@ -92,4 +92,7 @@ def test_a_tree_is_shown_by_its_folder():
     scene.restart()
     scene.seconds_pass(3)
     assert "\ntree kv/shop/ " in status_of(scene)
-    assert rows_of(page_of(scene.served, read_query("")))[tree.name].title == "tree kv/shop/"
+    assert (
+        rows_of(page_of(scene.served, read_query("")))[tree.name].secret.shown_name
+        == "tree kv/shop/"
+    )

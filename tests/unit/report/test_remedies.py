@@ -8,8 +8,7 @@ import pytest
 
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.reasons import Reason, State
-from bridge.report.next_step import next_step
-from bridge.report.remedies import remedy
+from bridge.report.next_step import next_step, remedy
 from bridge.report.status.messages import message_and_step_lines
 from bridge.sources.kinds import KINDS
 

@@ -6,8 +6,7 @@ import pytest
 
 from bridge.decide.cycle import decide_with_steps
 from bridge.decide.decision import Decision
-from bridge.decide.status.findings import findings_of
-from bridge.decide.status.other_findings import non_rollout_findings
+from bridge.decide.status.findings import findings_of, non_rollout_findings
 from bridge.decide.status.status_row import ServiceOfSecret, StatusRow
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Hold

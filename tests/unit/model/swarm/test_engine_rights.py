@@ -15,7 +15,6 @@ from bridge.model.content.payload import Concealed
 from bridge.model.cycle.leadership import leader_lease_config_name
 from bridge.model.swarm.engine_rights import RIGHTS, PermittedEngineCall
 from bridge.model.versions.names import state_config_name
-from bridge.report.policy.engine import engine_calls_table
 from bridge.servers.swarm import Swarm
 from tests.support.fakes import FakeEngine
 
@@ -120,10 +119,6 @@ def test_similar_request_matches_no_right(request_: str) -> None:
 
 def test_the_call_that_shows_the_join_tokens_is_optional() -> None:
     assert [right.optional for right in RIGHTS if right.path == "/swarm"] == [True]
-
-
-def test_table_lists_every_right() -> None:
-    assert len(list(engine_calls_table())) == len(RIGHTS) + 2
 
 
 def test_a_right_that_is_missing_is_named(tmp_path: Path) -> None:

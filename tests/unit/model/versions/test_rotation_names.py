@@ -9,9 +9,9 @@ import pytest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
-from bridge.report.log.schema import log_schema
 from bridge.sources.database.source import DatabaseRole
 from tests.support.builders import identity, secret_of
+from tests.support.log_schema import log_schema
 
 
 def test_name_has_secret_and_version_and_fits_the_published_schema() -> None:

@@ -10,7 +10,7 @@ from bridge.model.advice.step import ALIAS
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import EVENTS, Event
 from bridge.report.log.brief_lines import brief_formatter
-from bridge.report.remedies import remedy
+from bridge.report.next_step import remedy
 
 
 def _line(event: Event, level: str = "warning", **fields: Any) -> dict[str, Any]:

@@ -33,13 +33,13 @@ from bridge.model.versions.labels import (
 )
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
 from bridge.report.http.answers import BridgeState
+from bridge.report.next_step import remedy
 from bridge.report.page import ALL_DETAILS, page_of, read_query
 from bridge.report.page.render import render_page, security_headers, status_page
 from bridge.report.page.rotations import WIDTH, rotations_of, timeline_of
 from bridge.report.page.rows import vault_ui_url
 from bridge.report.page.times import ago, relative_time, two_unit_duration
 from bridge.report.page.view import Attention, PageView, Query, Rotation, Row, Severity, StatusLine
-from bridge.report.remedies import remedy
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.static.source import StaticRoles
@@ -57,7 +57,7 @@ def view_of(scene: Scene | BridgeState, query: str = "") -> PageView:
 
 def rows(view: PageView) -> dict[str, Row]:
     """Return the rows by name."""
-    return {row.name: row for section in view.sections for row in section.rows}
+    return {row.secret.name: row for section in view.sections for row in section.rows}
 
 
 def html(bridge_state: BridgeState) -> str:
@@ -72,7 +72,9 @@ def summary_of(name: str, view: PageView) -> str:
 
 def figures(view: PageView) -> list[int]:
     """Return the numbers of the headline, and of the sentence below it."""
-    return [int(number) for number in re.findall(r"\d+", f"{view.headline} {view.detail}")]
+    return [
+        int(number) for number in re.findall(r"\d+", f"{view.headline.text} {view.headline.detail}")
+    ]
 
 
 def conditions(bridge_state: BridgeState, *replacements: Condition) -> BridgeState:
@@ -130,7 +132,7 @@ def condition(name: str = "db", **changes: Any) -> Condition:
 )
 def test_headline_summarizes_each_scene(known: BridgeState, tone: Severity, headline: str) -> None:
     view = view_of(known)
-    assert (view.tone, view.headline) == (tone, headline)
+    assert (view.headline.tone, view.headline.text) == (tone, headline)
 
 
 def test_the_headline_counts_each_secret_once_as_the_filters_do() -> None:
@@ -143,9 +145,9 @@ def test_the_headline_counts_each_secret_once_as_the_filters_do() -> None:
 
 def test_last_known_state_is_shown_with_its_age_during_a_swarm_outage() -> None:
     view = view_of(page_scenes.without_swarm())
-    assert view.tone == Severity.BAD
-    assert view.headline == "Not known now. All 12 secrets are current."
-    assert view.detail.startswith("That was 3m ago.")
+    assert view.headline.tone == Severity.BAD
+    assert view.headline.text == "Not known now. All 12 secrets are current."
+    assert view.headline.detail.startswith("That was 3m ago.")
     assert view.facts[0] == StatusLine("Bridge", "waits")
     (banner,) = view.banners
     assert "connection refused. What is shown is 3m old." in banner.text
@@ -162,7 +164,10 @@ def test_unread_vault_is_not_shown_as_unreachable() -> None:
     view = view_of(
         replace(bridge_state, last_report=replace(bridge_state.last_report, world=world))
     )
-    assert (view.tone, view.headline) == (Severity.MOVES, "The first look at Vault is under way.")
+    assert (view.headline.tone, view.headline.text) == (
+        Severity.MOVES,
+        "The first look at Vault is under way.",
+    )
     assert not view.banners
     assert StatusLine("Vault", "is asked for the first time") in view.facts
 
@@ -179,7 +184,7 @@ def test_sealed_vault_is_one_banner_that_no_row_repeats() -> None:
     assert banner.text == f"Vault is sealed. {first}"
     assert "`vault.address`" in banner.remedy
     assert {(row.standing, row.quiet) for row in rows(view).values()} == {(Attention.WAITS, True)}
-    with_version = {row.name for row in rows(view).values() if row.is_current is not None}
+    with_version = {row.secret.name for row in rows(view).values() if row.is_current is not None}
     assert with_version == {
         "shop_db",
         "ledger_db",
@@ -260,7 +265,7 @@ def test_a_secret_that_is_no_longer_configured_waits() -> None:
 
 def test_roll_shows_progress_and_tasks_by_version() -> None:
     row = rows(view_of(page_scenes.rolling()))["shop_db_password"]
-    assert (row.running_version, row.vault_version, row.moved) == (7, 8, (2, 6))
+    assert (row.secret.running_version, row.secret.vault_version, row.moved) == (7, 8, (2, 6))
     assert row.details
     api, worker = row.details.services
     assert [(c.version, c.running, c.others) for c in api.tasks] == [(8, 2, 1), (7, 1, 1)]
@@ -304,10 +309,10 @@ def test_a_new_secret_is_not_current_before_all_tasks_have_it(
     ]
     view = view_of(scene)
     row = rows(view)["db"]
-    assert (row.standing, row.running_version) == (Attention.MOVES, running)
+    assert (row.standing, row.secret.running_version) == (Attention.MOVES, running)
     assert row.moved == (moved, len(states))
     assert row.is_current == (moved == len(states))
-    assert view.headline == "The secret is rolling."
+    assert view.headline.text == "The secret is rolling."
 
 
 def test_details_show_remedy_writer_and_marks() -> None:
@@ -429,7 +434,7 @@ def test_large_page_has_details_only_for_requested_rows() -> None:
     bridge_state = page_scenes.many(ALL_DETAILS + 1).bridge_state()
     name = bridge_state.desired.secrets[3].name
     by_name = rows(view_of(bridge_state, f"open={name}"))
-    assert [row.name for row in by_name.values() if row.details] == [name]
+    assert [row.secret.name for row in by_name.values() if row.details] == [name]
     assert all(row.details for row in rows(view_of(bridge_state, "q=shop")).values())
 
 
@@ -550,4 +555,4 @@ def test_a_tree_is_not_counted_as_a_secret_during_a_seal():
     state = replace(state, desired=replace(state.desired, trees=(tree,)))
     of_tree = replace(secret, name=tree.name)
     assert view_of(conditions(state, secret, of_tree)).total == 1
-    assert view_of(conditions(state, of_tree)).tone == Severity.BAD
+    assert view_of(conditions(state, of_tree)).headline.tone == Severity.BAD

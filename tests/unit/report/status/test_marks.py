@@ -13,8 +13,7 @@ from bridge.model.stored.requests import (
     RequestCommand,
 )
 from bridge.model.versions.labels import OPERATOR_REQUEST
-from bridge.report.status.marks import stored_notes_of
-from bridge.report.status.one_secret import secret_details_json
+from bridge.report.status.one_secret import secret_details_json, stored_notes_of
 from tests.support.builders import (
     desired_of,
     document,

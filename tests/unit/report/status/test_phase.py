@@ -1,6 +1,6 @@
 """``status --json`` names the phase of each service's rollout."""
 
-from bridge.report.status import status_json
+from bridge.report.status.table import status_json
 from tests.support.builders import desired_of, document, plan_of, service_of, world_of
 from tests.unit.report.terminal.progress_scenes import OLD, rolling
 

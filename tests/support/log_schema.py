@@ -1,8 +1,7 @@
-"""Writes the JSON Schema of a log line, and the tables of events and fields for the reference."""
+"""The JSON Schema of a log line, which ``make docs`` writes and the tests apply to every line."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Any
 
 from bridge.model.reasons import Reason, State
@@ -47,21 +46,3 @@ def log_schema() -> Json:
             if definition.has
         ],
     }
-
-
-def log_field_table_lines() -> Iterator[str]:
-    """Yield the lines of a Markdown table of the fields that a log line can have."""
-    yield "| field | type | meaning |"
-    yield "| --- | --- | --- |"
-    for name, (kind, meaning) in FIELDS.items():
-        always = " On every line." if name in COMMON_FIELDS else ""
-        yield f"| `{name}` | {kind} | {meaning}.{always} |"
-
-
-def log_event_table_lines() -> Iterator[str]:
-    """Yield the lines of a Markdown table of the events that the bridge logs."""
-    yield "| event | level | what happened | always has |"
-    yield "| --- | --- | --- | --- |"
-    for event, definition in EVENTS.items():
-        fields = ", ".join(f"`{name}`" for name in definition.has) or "-"
-        yield f"| `{event}` | {definition.level} | {definition.meaning} | {fields} |"
