@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass
 
 from bridge.model.cycle.actions import (
@@ -18,6 +18,7 @@ from bridge.model.cycle.actions import (
     TendGeneration,
     WakeUpdater,
 )
+from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
@@ -64,6 +65,7 @@ class ActionLog:
         self._log = log
         self._instance = instance
         self._view: SwarmView | None = None
+        self._labelled_unused: dict[str, SecretVersion] = {}
 
     def set_view(self, view: SwarmView) -> None:
         """Store the swarm's state, in which the next log lines look up services and versions.
@@ -72,12 +74,48 @@ class ActionLog:
         """
         self._view = view
 
+    def log_unused_values(self, conditions: Iterable[Condition]) -> None:
+        """Log each version that this bridge has labelled ``unused``, once ``status`` calls it so.
+
+        People revoke a value on this line, and the label alone does not allow that. A version that
+        has worked nowhere gets the label too, but may hold the password in use.
+        """
+        if not self._labelled_unused or self._view is None:
+            return
+        by_name = {condition.name: condition for condition in conditions}
+        for version in tuple(self._labelled_unused.values()):
+            message = "no service or task uses it"
+            condition = by_name.get(version.secret)
+            fields = dict(condition.unused_fields).get(version.name, ()) if condition else ()
+            if version.id not in self._view.version_by_id:
+                # It was pruned at once. As for `wait`, its successor shows whether it has worked.
+                successors = self._view.versions_of(self._instance, version.secret)
+                is_unused = any(entry.id == version.id for v in successors for entry in v.replaces)
+            elif fields or (condition and version.name in condition.unused_names):
+                message += f": you can revoke its {', '.join(fields) or 'value'}"
+                is_unused = True
+            else:
+                continue
+            del self._labelled_unused[version.id]
+            if is_unused:
+                log = self._log.bind(**_version_subject(version, "").fields)
+                log.info(Event.UNUSED, reason=str(Reason.NO_LONGER_USED), message=message)
+
     def log_action(self, outcome: Outcome) -> None:
         """Log the outcome of an action. The bridge's own bookkeeping is logged at debug level."""
         action = outcome.action
+        is_done = outcome.result == Result.DONE
+        if (
+            is_done
+            and self._view
+            and isinstance(action, Annotate)
+            and action.log_event == Event.UNUSED
+        ):
+            self._labelled_unused[action.secret_id] = self._view.version_by_id[action.secret_id]
+            return
         for subject in subjects_of(action, self._instance, self._view):
             log = self._log.bind(reason=str(action.reason), **subject.fields)
-            if outcome.result == Result.DONE and isinstance(action, TendGeneration):
+            if is_done and isinstance(action, TendGeneration):
                 if action.step == CredentialStep.REVOKE:
                     # Vault has only queued it, and the database may yet refuse.
                     message = f"Vault is asked to revoke its lease: {action.why}"
