@@ -316,6 +316,7 @@ class Reconciler:
         outcomes: tuple[Outcome, ...] = ()
         try:
             self._action_log.set_view(world.swarm)
+            self._action_log.log_unused_values(plan.conditions)
             due = replace(cycle, plan=plan).plan_without_postponed_actions
             self._applier.update_label_copies(world.swarm, self._must_not_act)
             self._applier.key_labeller.fill_in(cycle.resolved.desired, world, self._must_not_act)

@@ -28,7 +28,6 @@ from bridge.model.cycle.actions import Annotate, Chain
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.requests import RequestCommand
-from bridge.model.stored.same_content import FreedFields
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
@@ -66,7 +65,7 @@ def plan_unused_labels(
     ]
     if free and may_be_in_crash_loop(newest, swarm, now):
         return withdrawals  # another secret may be to blame, but a crash loop is no evidence (I16)
-    return withdrawals + [_add_unused_label_action(v, freed[v.id], swarm, now) for v in free]
+    return withdrawals + [_add_unused_label_action(v, now) for v in free]
 
 
 def _replaced_versions_without_unused_label(
@@ -99,13 +98,8 @@ def _replaced_versions_without_unused_label(
     return [version for version in unmarked if version.identity in swarm.identities_declared_unused]
 
 
-def _add_unused_label_action(
-    version: SecretVersion, freed: FreedFields, swarm: SwarmView, now: float
-) -> Annotate:
-    why = "no service or task uses it"
-    # As in `status`, nobody is told to revoke a value that has worked nowhere.
-    if freed.is_compared and version.identity in swarm.working_identities:
-        why += f": you can revoke its {', '.join(freed.fields) or 'value'}"
+def _add_unused_label_action(version: SecretVersion, now: float) -> Annotate:
+    why = "no service or task uses it"  # whether its value may be revoked is up to the status
     return Annotate.for_version(
         version, reason=Reason.NO_LONGER_USED, why=why, put={UNUSED: timestamp(now)}
     )

@@ -349,7 +349,9 @@ def has_service_run_version(service: Service, version: SecretVersion, swarm: Swa
 # --- whether anything has tested a version --------------------------------------------------------
 
 
-def have_services_tested(version: SecretVersion, probes: Sequence[Probe], swarm: SwarmView) -> bool:
+def have_services_tested(
+    version: SecretVersion, probes: Sequence[Probe], swarm: SwarmView, replaced: Sequence[str] = ()
+) -> bool:
     """Return whether each file in use has passed a health check, a probe or a finished run.
 
     A server without a health check stays up on a mistyped key, and fails each request. Its rollout
@@ -357,6 +359,9 @@ def have_services_tested(version: SecretVersion, probes: Sequence[Probe], swarm:
 
     Each replaced field must be in such a file, so one that no service mounts is untested. The files
     of a leased credential make up one login, so a test of any of them counts for all.
+
+    Args:
+        replaced: Further replaced fields, from earlier writes whose values the version repeats.
     """
     taken: set[str] = set()
     tested: set[str] = set()
@@ -369,7 +374,7 @@ def have_services_tested(version: SecretVersion, probes: Sequence[Probe], swarm:
         return bool(tested)
     if (record := version.fields) and record.files:
         tested_fields = {name for file in tested for name in record.files.get(file, ())}
-        if not tested_fields.issuperset(record.replaced):
+        if not tested_fields.issuperset((*record.replaced, *replaced)):
             return False
     return tested == taken
 
