@@ -116,4 +116,13 @@ def _with_pending_request(
         reason, message = condition.reason, f"{condition.message}. {message}"
         cause = Reason.WISHED
     # The request may bring back a version that is unused now, so no value may be retired.
-    return replace(condition, state=state, reason=reason, message=message, unused=(), cause=cause)
+    return replace(
+        condition,
+        state=state,
+        reason=reason,
+        message=message,
+        cause=cause,
+        unused=(),
+        unused_names=(),
+        unused_fields=(),
+    )
