@@ -184,7 +184,7 @@ class SecretStatus:
         unrevoked: The former credentials that may still work, since their revocation fails.
         kept_users: The former users who, or whose sessions, are known to have outlived their lease.
         tested: Whether a health check, ``verify``, ``precheck`` or a finished run has tested
-            ``complete``.
+            ``complete``, with each field that any write in ``outcomes`` has replaced.
         unchecked: Why ``precheck`` does not test the credential in use, see
             ``WhyCredentialIsUnchecked``.
         next_step: The first step of ``to_do`` in a few words.
@@ -245,6 +245,13 @@ class SecretStatus:
         """Return the outcome of a version of ``source`` or ``rotate_on``; None if there is none."""
         key = path, version.version, version.created
         return next((o for o in self.outcomes or () if (o.path, o.version, o.created) == key), None)
+
+    @property
+    def current_outcome(self) -> Outcome | None:
+        """The outcome of Vault's current version, or of the newest generation; None without one."""
+        if self.seen and not self.rotate_on:
+            return self.outcome_of(self.source, self.seen)
+        return self.outcome_of(self.source, Version(self.vault_version or 0, ""))
 
 
 @dataclass(frozen=True, kw_only=True)

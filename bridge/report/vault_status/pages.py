@@ -19,11 +19,9 @@ from bridge.report.instance_holds import condition_from_instance_hold
 from bridge.report.vault_status import advice
 from bridge.report.vault_status.documents import (
     PAGES,
-    OutcomeState,
     RowPage,
     SecretRow,
     SecretStatus,
-    Version,
 )
 
 MAX_PAGE_BYTES = 192 * 1024
@@ -136,7 +134,8 @@ def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
     """
     if status.state not in (State.SYNCED, State.ROLLING):
         return status.state, status.reason
-    if _state_of_current_version(status) == "failed":
+    outcome = status.current_outcome
+    if outcome and outcome.state == "failed":
         return State.DEGRADED, Reason.ROLL_FAILED
     if status.lost:
         return State.DEGRADED, Reason.CREDENTIAL_ENDED  # until the replacement has arrived
@@ -149,14 +148,6 @@ def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
         return status.state, status.reason  # a warning, until a rotation passes the service by
     state = State.HELD if status.rollout == "held" else State.ROLLING
     return state, next((reason for reason in reasons if reason != Reason.UP_TO_DATE), "")
-
-
-def _state_of_current_version(status: SecretStatus) -> OutcomeState | None:
-    current = Version(status.vault_version or 0, "")  # a generation
-    if status.seen and not status.rotate_on:
-        current = status.seen
-    outcome = status.outcome_of(status.source, current)
-    return outcome.state if outcome else None
 
 
 def _is_overdue(status: SecretStatus) -> bool | None:

@@ -412,13 +412,16 @@ class _SecretStatusBuilder:
         status = self._with_former_value(status, reached)
         status = self._with_docker_names(status, current)
 
-        if condition.hand_made and status.rollout == "idle":
+        awaits_hand_made = condition.hand_made and status.rollout == "idle"
+        if awaits_hand_made:
             waits_for = [obstacles.obstacle_from_hand_made_secrets(condition)]
-            rollout: RolloutState = "held" if waits_for[0].holds else "idle"
-            status = replace(status, rollout=rollout, summary=waits_for[0].text)
-        else:
-            status = replace(status, summary=self._summary(status, current, waits_for))
-        return self._with_outcomes(self._with_advice(status, waits_for), writes)
+            status = replace(status, rollout="held" if waits_for[0].holds else "idle")
+        status = self._with_outcomes(status, writes)
+        summary = (
+            waits_for[0].text if awaits_hand_made else self._summary(status, current, waits_for)
+        )
+        status = replace(status, summary=summary, tested=self._is_tested(complete, status))
+        return self._with_advice(status, waits_for)
 
     def _with_outcomes(self, status: SecretStatus, writes: Sequence[Version]) -> SecretStatus:
         if self.source.leased:
@@ -483,17 +486,18 @@ class _SecretStatusBuilder:
             failing=condition.failing_services,
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             kept_users=tuple(user.name for user in condition.unconfirmed_users if user.has_access),
-            tested=self._is_tested(complete),
             unchecked=condition.unchecked,
         )
 
-    def _is_tested(self, version: SecretVersion | None) -> bool:
+    def _is_tested(self, version: SecretVersion | None, status: SecretStatus) -> bool:
         if version is None:
             return False
-        is_prechecked = (
-            bool(self.desired and self.desired.precheck) and not self.condition.unchecked
-        )
-        return is_prechecked or have_services_tested(version, self.probes, self.world.swarm)
+        if self.desired and self.desired.precheck and not self.condition.unchecked:
+            return True
+        # A later write with the same values replaces nothing, and must not hide an untested field.
+        changes = (outcome.fields for outcome in status.outcomes or () if outcome.fields)
+        replaced = [name for fields in changes for name in fields.replaced]
+        return have_services_tested(version, self.probes, self.world.swarm, replaced)
 
     def _with_failures(
         self, status: SecretStatus, current: SecretVersion | None, plan: Plan

@@ -10,15 +10,9 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.report.terminal.rows import abbreviated_list
 from bridge.report.unconfirmed_users import unconfirmed_users_warning
-from bridge.report.vault_status.documents import SecretStatus
+from bridge.report.vault_status.documents import FieldChanges, Outcome, SecretStatus
 from bridge.report.vault_status.numbering import VaultNumbering
 
-_FORMER = {
-    "none": "",
-    "in use": "; the former value is still needed",
-    "unchanged": "; it did not change the value that tasks had",
-    "unused": "; the former value is unused",
-}
 _ALTHOUGH_IN_USE = {
     Reason.UP_TO_DATE: "its rotation is not finished",
     Reason.PAUSED: "further rollouts are paused",
@@ -72,7 +66,7 @@ def secret_summary(
         failure = f"{numbering.name_of(current)} failed{_where_it_failed(current, swarm)}"
         return f"{failure}; {'tasks still use it' if has_only_current else used}"
     if status.rollout != "held":
-        former = _former_value_text(status, current)
+        former = _former_value_text(status.current_outcome)
         return _summary_without_hold(
             status, name, used, former, has_tasks=bool(in_use), issues=is_issuing
         )
@@ -107,18 +101,24 @@ def _where_it_failed(version: SecretVersion, swarm: SwarmView) -> str:
     return f"{where} and was rolled back" if is_rolled_back else where
 
 
-def _former_value_text(status: SecretStatus, current: SecretVersion | None) -> str:
-    record = current.fields if current else None
-    if status.former != "unused" or record is None:
-        return _FORMER[status.former]
-    if not record.replaced.keys().isdisjoint(record.uncompared):
+def _former_value_text(outcome: Outcome | None) -> str:
+    """Return the end of a summary, which says what ``wait`` says about the former value."""
+    state = outcome.state if outcome else None
+    changes = (outcome and outcome.fields) or FieldChanges()
+    if state in ("first", "retirement held"):
+        return ""  # there is none, or a warning on its database user follows
+    if state not in ("done", "unchanged"):
+        return "; the former value is still needed"
+    if changes.moved:
+        return f"; the former value of {abbreviated_list(changes.moved)} is still in another field"
+    if state == "unchanged":
+        return "; it did not change the value that tasks had"
+    if changes.not_compared:
         return "; the former version is unused, but its values were not compared"
-    moved = record.moved.get(record.former.id, {}) if record.former else {}
-    if moved:
-        return f"; the former value of {abbreviated_list(list(moved))} is still in another field"
-    if record.unchanged and (names := [*record.replaced, *record.removed]):
-        return f"; only the former value of {abbreviated_list(names)} is unused"
-    return _FORMER["unused"]
+    if changes.unchanged:
+        names = abbreviated_list(changes.replaced + changes.removed)
+        return f"; only the former value of {names} is unused"
+    return "; the former value is unused"
 
 
 def _summary_without_hold(
@@ -133,7 +133,8 @@ def _summary_without_hold(
         return f"{name} is being rolled out"
     if has_tasks:
         return used + former
-    is_freed = status.former == "unused" and not status.services
+    outcome = status.current_outcome
+    is_freed = outcome and outcome.state == "done" and not status.services
     return f"{name} is mirrored; no task uses it{former if is_freed else ''}"
 
 
