@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import inspect
 import re
 from dataclasses import replace
 
 from bridge.model.advice.sentences import step_sentence_with_command, steps_as_paragraph
 from bridge.model.advice.step import Step
 from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.cycle.ranks import FIRST_SECRET_RANK, Rank
+from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import Reason
 
 _ROW = re.compile(r"^(\| `(\w+)` \| [^|]+ \| )[^|]* \|$", re.MULTILINE)
+_FIRST_SECRET_RANK = Rank.EXPIRES_IN_OUTAGE
 _RANKS_INTRODUCTION = """\
 # Which finding is shown
 
@@ -35,13 +37,15 @@ def ranks_page() -> str:
     """Return the page that lists the findings in the order of their ranks."""
     return (
         _RANKS_INTRODUCTION
-        + _rank_list("Each service", [rank for rank in Rank if rank < FIRST_SECRET_RANK])
-        + _rank_list("The whole secret", [rank for rank in Rank if rank >= FIRST_SECRET_RANK])
+        + _rank_list("Each service", [rank for rank in Rank if rank < _FIRST_SECRET_RANK])
+        + _rank_list("The whole secret", [rank for rank in Rank if rank >= _FIRST_SECRET_RANK])
     )
 
 
 def _rank_list(title: str, ranks: list[Rank]) -> str:
-    items = (f"{number}. {rank.finding}\n" for number, rank in enumerate(ranks, start=1))
+    kinds = dict(re.findall(r'(\w+) = auto\(\)\s+"""(.+)\.', inspect.getsource(Rank)))
+    texts = (kinds[rank.name] for rank in ranks)
+    items = (f"{n}. {text}\n" for n, text in enumerate(texts, start=1))
     return f"\n## {title}\n\n{''.join(items)}"
 
 

@@ -17,11 +17,11 @@ from bridge.health.heartbeat import Heartbeat
 from bridge.model.configuration.settings import HttpSettings
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
+from bridge.report.http.answers import BridgeState, HttpResponse, RouteHandler
 from bridge.runtime.logs import Log, describe_traceback
 
 if TYPE_CHECKING:
     from bridge.publish.web_server import WebServer
-    from bridge.report.http.answers import HttpResponse, RouteHandler
     from bridge.report.metrics.exporter import Metrics
 
 
@@ -103,8 +103,6 @@ class HttpSink:
             query: The request's query string, without the ``?``.
             accept: The request's ``Accept`` header.
         """
-        from bridge.report.http.answers import BridgeState  # noqa: PLC0415 - as above
-
         configuration = self._configuration
         if configuration is None:
             raise AssertionError("nothing is asked before there is a configuration")
@@ -171,7 +169,6 @@ class _Listener:
         from bridge.publish.http_files import AutoReloadedValue, Token, server_context  # noqa: PLC0415
         from bridge.publish.routes import PUBLIC_PATHS  # noqa: PLC0415
         from bridge.publish.web_server import BACKLOG, WebServer  # noqa: PLC0415
-        from bridge.report.http.answers import HttpResponse  # noqa: PLC0415
 
         settings = self.settings
         tls_files = settings.cert_file, settings.key_file

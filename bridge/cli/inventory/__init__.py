@@ -45,29 +45,24 @@ def list_command(
         raise click.UsageError("choose one of --csv and --json")
     from bridge.cli.inventory.reader import read_listings
     from bridge.cli.wait.environment import open_vault_with_user_token
-    from bridge.report.vault_status import inventory_output
-    from bridge.report.vault_status.inventory import (
-        listings_exit_code,
-        rows_of,
-        with_only_overdue_rows,
-    )
+    from bridge.report.vault_status import inventory
 
     with open_vault_with_user_token(os.environ) as vault:
         listings, now = read_listings(vault, prefixes, instances)
     if overdue:
-        for note in inventory_output.notes_on_max_age(listings):
+        for note in inventory.notes_on_max_age(listings):
             say(note, err=True)
-        listings = [with_only_overdue_rows(listing) for listing in listings]
+        listings = [inventory.with_only_overdue_rows(listing) for listing in listings]
     if options.as_json:
-        print_json(inventory_output.json_of(listings))
+        print_json(inventory.json_of(listings))
     elif as_csv:
-        print_csv(inventory_output.csv_of(listings))
-    elif any(map(rows_of, listings)):
-        inventory_output.print_listings(listings, console(), now)
+        print_csv(inventory.csv_of(listings))
+    elif any(map(inventory.rows_of, listings)):
+        inventory.print_listings(listings, console(), now)
     else:
         names = ", ".join(listing.name for listing in listings)
         say(f"No secret is {'overdue' if overdue else 'configured'} in {names}.")
-    sys.exit(listings_exit_code(listings))
+    sys.exit(inventory.listings_exit_code(listings))
 
 
 list_command.name = "list"

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from typing import TypeVar
 
 from bridge.cli.wait.locations import (
     NO_STATUS_HINT,
@@ -33,13 +34,12 @@ from bridge.report.vault_status.inventory import InstanceListing
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
-    WaitResult,
-    WaitVerdict,
     absent_bridge_verdict,
 )
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import KvDocumentStore, kv2_mounts
 
+_T = TypeVar("_T")
 _RETRY_PAUSES = (0.5, 1.0, 2.0)
 """Seconds between reads of an instance whose bridge is writing its pages."""
 
@@ -67,8 +67,9 @@ def read_listings(
             listing = _InstanceReader(vault, label, mount, folder).read(sleep)
         except PERMISSION_ERRORS as error:
             message = f"its status cannot be read: {error.message}"
-            verdict = WaitVerdict(WaitResult.UNCONFIRMED, message, READER_POLICY_HINT)
-            listing = inventory.unreadable_listing(label, verdict)
+            listing = InstanceListing(
+                name=label, state=inventory.UNCONFIRMED, message=message, to_do=READER_POLICY_HINT
+            )
         if listing:
             listings.append(listing)
             used_prefixes.add(f"{mount}/{folder.rpartition('/')[0]}")
@@ -79,8 +80,12 @@ def read_listings(
         raise VaultError(f"no bridge has a status at {where}", hint=NO_STATUS_HINT)
     if not instances:
         missing = set(prefixes) - used_prefixes
-    no_status = WaitVerdict(WaitResult.AWAY, "it has no status", NO_STATUS_HINT)
-    listings += (inventory.unreadable_listing(name, no_status) for name in sorted(missing))
+    listings += (
+        InstanceListing(
+            name=name, state=inventory.ABSENT, message="it has no status", to_do=NO_STATUS_HINT
+        )
+        for name in sorted(missing)
+    )
     return listings, now
 
 
@@ -113,17 +118,22 @@ class _InstanceReader:
             return None
         if pages and len(pages) == pages[0].pages:
             listing = inventory.listing_from_pages(self._label, instance, pages)
-        else:
-            listing = inventory.listing_from_documents(
-                self._label, self._with_status_documents(instance)
-            )
+        else:  # read the document of each secret, at one request each
+            index = self._parse(Index, INDEX)
+            names = {
+                n for n in self._store.names(f"{self._folder}/{SECRETS}") if not n.endswith("/")
+            }
+            names.update(*index.paths.values() if index else ())
+            secrets = {name: self._parse(SecretStatus, SECRETS + name) for name in names}
+            instance = replace(instance, index=index, secrets=secrets)
+            listing = inventory.listing_from_documents(self._label, instance)
         return replace(listing, last_request=self._last_request_summary(instance))
 
     def _last_request_summary(self, instance: InstanceDocuments) -> str:
         """Return the latest answer, unless a newer one is still to be written."""
         if not (instance.heartbeat and instance.heartbeat.confirms_up_to_date(REQUESTS)):
             return ""
-        status = parse_status_document(RequestsStatus, self._read_document_data(REQUESTS))
+        status = self._parse(RequestsStatus, REQUESTS)
         if status is None or status.state == "Off":
             return ""
         return f"Requests are not read: {status.message}" if status.message else status.summary
@@ -147,26 +157,14 @@ class _InstanceReader:
         if instance.heartbeat and instance.heartbeat.pages is None:
             return instance, pages  # any page is from before a downgrade
         while not pages or len(pages) < pages[0].pages:
-            page = parse_status_document(RowPage, self._read_document_data(f"{PAGES}{len(pages)}"))
+            page = self._parse(RowPage, f"{PAGES}{len(pages)}")
             if page is None or (pages and page.pages != pages[0].pages):
                 break
             pages.append(page)
         return instance, pages
 
-    def _with_status_documents(self, instance: InstanceDocuments) -> InstanceDocuments:
-        """Add the document of each secret, at one request each."""
-        index = parse_status_document(Index, self._read_document_data(INDEX))
-        listed = self._store.names(f"{self._folder}/{SECRETS}")
-        names = {name for name in listed if not name.endswith("/")}
-        names.update(*index.paths.values() if index else ())
-        secrets = {
-            name: parse_status_document(SecretStatus, self._read_document_data(SECRETS + name))
-            for name in names
-        }
-        return replace(instance, index=index, secrets=secrets)
-
-    def _read_document_data(self, key: str) -> object:
-        return self._store.read(f"{self._folder}/{key}").data
+    def _parse(self, kind: type[_T], key: str) -> _T | None:
+        return parse_status_document(kind, self._store.read(f"{self._folder}/{key}").data)
 
 
 def _is_listing_partly_written(instance: InstanceDocuments, pages: Sequence[RowPage]) -> bool:

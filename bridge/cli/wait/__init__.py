@@ -7,6 +7,7 @@ import re
 import sys
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 import click
 
@@ -118,23 +119,23 @@ def wait(
     from bridge.cli.wait.token import UserTokenRenewer
     from bridge.runtime.clock import boot_clock
 
+    note = partial(say, err=True)
     with open_vault_with_user_token(os.environ) as vault:
-        token = UserTokenRenewer(vault, lambda line: say(line, err=True))
-        reader = RotationStatusReader(
-            vault, path, prefixes, instances, lambda line: say(line, err=True)
-        )
+        token = UserTokenRenewer(vault, note)
+        reader = RotationStatusReader(vault, path, prefixes, instances, note)
         goal = replace(reader.goal(version, until_unused=until == "unused"), fields=fields)
         started = boot_clock()
         where = " and ".join(reader.prefixes)
         for warning in filter(
             None, (warning_if_awaited_write_is_old(goal), token.warning(timeout))
         ):
-            say(warning, err=True)
-        say(f"Waiting for {goal.awaited_text}. The bridge reports at {where}.", err=True)
+            note(warning)
+        awaited = f"the credential requested at {path}" if goal.is_request else goal.awaited_text
+        note(f"Waiting for {awaited}. The bridge reports at {where}.")
         verdicts = poll_until_final(
             lambda: token.poll(lambda: reader.poll(goal)),
             timeout,
-            lambda line: say(line, err=True),
+            note,
             outlasts_rollouts=is_timeout_option_omitted(),
         )
     if options.as_json:

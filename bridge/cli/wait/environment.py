@@ -102,7 +102,15 @@ def _read_token_stored_by_login(environ: Mapping[str, str], tool: str) -> tuple[
         if tool == "bao":  # `bao` passes the address, as a helper may keep a token per server
             address = environ.get("VAULT_AGENT_ADDR") or environ.get("VAULT_ADDR", "")
             environ = {**environ, "BAO_ADDR": address, "VAULT_ADDR": address}
-        return helper[1], _run_token_helper(helper[1], environ).strip()
+        try:
+            answer = subprocess.check_output(  # noqa: S603 - the user's own helper
+                [Path(helper[1]).absolute(), "get"], env=environ, timeout=60
+            )
+        except (OSError, ValueError, subprocess.SubprocessError):
+            raise LoginRefused(
+                f"the token helper {helper[1]} failed", hint="fix it, or set $VAULT_TOKEN"
+            ) from None
+        return helper[1], answer.decode(errors="replace").strip()
     file = str(home / ".vault-token")
     # Only `bao` knows the variable. Its users may have `VAULT_ADDR`, and then no other file.
     if environ.get("VAULT_TOKEN_PATH") and (tool == "bao" or not _read_optional_file(file)):
@@ -117,15 +125,3 @@ def _read_optional_file(file: str | Path) -> str:
         return ""
     except OSError as error:
         raise LoginRefused(f"{file} cannot be read ({error.strerror})") from None
-
-
-def _run_token_helper(helper: str, environ: Mapping[str, str]) -> str:
-    try:
-        answer = subprocess.check_output(  # noqa: S603 - the user's own helper
-            [Path(helper).absolute(), "get"], env=environ, timeout=60
-        )
-    except (OSError, ValueError, subprocess.SubprocessError):
-        raise LoginRefused(
-            f"the token helper {helper} failed", hint="fix it, or set $VAULT_TOKEN"
-        ) from None
-    return answer.decode(errors="replace")

@@ -10,7 +10,12 @@ from math import inf
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
-from bridge.report.vault_status.documents import FieldChanges, FreedValue, Outcome, SecretStatus
+from bridge.report.vault_status.documents import (
+    FieldChanges,
+    FreedValue,
+    SecretStatus,
+    VersionOutcome,
+)
 from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE, UNTESTED
 from bridge.report.vault_status.field_changes import (
     changes_of_write,
@@ -163,17 +168,16 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
     Args:
         waited: Seconds since ``goal.age`` was taken.
     """
-    subject = goal.awaited_text.replace("the", "The", 1) if goal.is_request else goal.awaited_text
     if warning := warning_if_awaited_write_is_old(goal, waited):
         yield warning
     if wait_exit_code(verdicts) == Exit.DONE:
-        yield _success_line(subject, goal, verdicts, waited)
+        yield _success_line(goal, verdicts, waited)
         yield from _advice_lines(verdicts)
     else:
         outcome = "failed" if wait_exit_code(verdicts) == Exit.ROLL_FAILED else "is not confirmed"
         keep_former = all(verdict.keep_former for verdict in verdicts.values())
         warning = f" {KEEP_FORMER_VALUE}." if keep_former else ""
-        yield f"{subject} {outcome}.{warning}"
+        yield f"{goal.awaited_text} {outcome}.{warning}"
         unfinished = {key: v for key, v in verdicts.items() if EXIT_CODES[v.result]}
         alike: dict[str, list[str]] = {}
         for key, verdict in unfinished.items():
@@ -198,7 +202,8 @@ def _advice_lines(verdicts: Verdicts, *, already_said: str = "") -> Iterator[str
         yield from (f"  {encode.line(step)}" for step in others if step != already_said)
 
 
-def _success_line(subject: str, goal: WaitGoal, verdicts: Verdicts, waited: float) -> str:
+def _success_line(goal: WaitGoal, verdicts: Verdicts, waited: float) -> str:
+    subject = goal.awaited_text
     if goal.current and not goal.is_request:
         subject += f", written {_describe_write_time(goal, waited)},"
     sentences = [f"{subject} has reached all tasks."]
@@ -244,7 +249,7 @@ class _Rotation:
 
     instance: str
     secret: str
-    outcome: Outcome
+    outcome: VersionOutcome
     status: SecretStatus
     fields: tuple[str, ...]
 
@@ -375,10 +380,11 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts, changes: FieldChanges) 
 def _former_credentials_note(credentials: Sequence[str], *, is_tested: bool) -> str:
     subject = "former credentials" if credentials[1:] else "former credential"
     if credentials:
-        subject += f", {join_with_and(credentials)},"
+        subject += f", {join_with_and(credentials)}"
     if is_tested:
-        return f"The {subject} {'are' if credentials[1:] else 'is'} no longer needed."
-    return f"No task has the {subject.rstrip(',')}. {UNTESTED}: test it now."
+        verb = "are" if credentials[1:] else "is"
+        return f"The {subject}{',' if credentials else ''} {verb} no longer needed."
+    return f"No task has the {subject}. {UNTESTED}: test it now."
 
 
 @dataclass(slots=True)

@@ -34,7 +34,6 @@ from bridge.report.vault_status.documents import (
     Version,
     parse_status_document,
 )
-from bridge.report.vault_status.next_read import with_time_of_next_vault_read
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
     WaitGoal,
@@ -42,6 +41,7 @@ from bridge.report.vault_status.verdict import (
     WaitVerdict,
     may_mirror_path,
     wait_verdicts,
+    with_time_of_next_vault_read,
 )
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import KvDocumentStore, StoredDocument

@@ -12,7 +12,6 @@ from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import (
     CheckAndSetFailed,
     KvDocumentStore,
-    StoredDocument,
     mount_and_engine_type_of,
 )
 
@@ -82,27 +81,23 @@ class TriggerWriter:
             raise _UnsafeTriggerPath("it is not a path in a KV v2 mount")
 
         store = KvDocumentStore(self._vault.session, trigger.mount)
+        has_trigger_name = trigger.path.endswith("trigger")
         for _ in range(_TRIES):
-            current = self._read_and_validate_trigger_document(store, trigger.path)
+            cas = None
+            try:
+                current = store.read(trigger.path)
+            except (VaultRefused, LoginRefused):
+                if not has_trigger_name:
+                    raise
+            else:
+                if not has_trigger_name and set(current.data or ()) - {"paths"}:
+                    raise _UnsafeTriggerPath(
+                        "it has other fields than `paths`, so it may be a secret"
+                    )
+                cas = current.version
             with suppress(CheckAndSetFailed):  # by another `wait`
-                cas = current.version if current else None
                 return store.write(trigger.path, {"paths": [self._path]}, cas).created
         raise VaultUnreachable(f"others write {trigger.mount}/{trigger.path} all the time")
-
-    def _read_and_validate_trigger_document(
-        self, store: KvDocumentStore, path: str
-    ) -> StoredDocument | None:
-        """Return the trigger's current version; None if it is unreadable but named as a trigger."""
-        has_trigger_name = path.endswith("trigger")
-        try:
-            current = store.read(path)
-        except (VaultRefused, LoginRefused):
-            if not has_trigger_name:
-                raise
-            return None
-        if not has_trigger_name and set(current.data or ()) - {"paths"}:
-            raise _UnsafeTriggerPath("it has other fields than `paths`, so it may be a secret")
-        return current
 
 
 class _UnsafeTriggerPath(VaultError):

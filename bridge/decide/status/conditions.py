@@ -18,7 +18,6 @@ from bridge.decide.status.advice_facts import (
 )
 from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.hand_made import hand_made_uses
-from bridge.decide.status.lost_tasks import outdated_tasks_on_down_nodes, with_lost_task_warning
 from bridge.decide.status.status_row import ServiceOfSecret, StatusRow
 from bridge.decide.versions.content_age import oldest_running_content_date, oldest_running_version
 from bridge.decide.versions.target import SecretTarget
@@ -49,7 +48,7 @@ def build_condition(
     swarm = context.swarm
     shown = findings.shown
     stored = swarm.versions_of(context.instance, name)
-    lost_tasks = outdated_tasks_on_down_nodes(
+    lost_tasks = _outdated_tasks_on_down_nodes(
         name, (service.name for service in row.services), context
     )
     services = tuple(
@@ -58,7 +57,7 @@ def build_condition(
         )
         for service in findings.services
     )
-    reason, message = with_lost_task_warning(shown, lost_tasks, swarm)
+    reason, message = _with_lost_task_warning(shown, lost_tasks, swarm)
     message = with_causes_in_message(message, row, shown)
 
     versions = target.all_versions if target else context.unconfigured_versions.get(name, ())
@@ -248,7 +247,7 @@ def _service_condition(
     shown = top_ranked(service_row.findings)
     service = context.swarm.service_by_name.get(service_row.name)
     own_lost_tasks = [task for task in lost_tasks if service and task.service_id == service.id]
-    reason, message = with_lost_task_warning(shown, own_lost_tasks, context.swarm)
+    reason, message = _with_lost_task_warning(shown, own_lost_tasks, context.swarm)
     in_spec = service.secret_ids if service else ()
     names = (
         v.name for v in versions if v.id in in_spec and v.identity.version == service_row.version
@@ -314,3 +313,62 @@ def _shared_tuple(*numbers: int) -> tuple[int, ...]:
 def _shared_pair(ready: int, desired: int) -> tuple[int, int]:
     """Return one pair for equal counts of tasks, which thousands of services have."""
     return ready, desired
+
+
+_MAX_TASKS_IN_MESSAGE = 10
+"""Most tasks that a message lists for one node."""
+
+_SHORT_ID_LENGTH = 12
+"""The length of a task's id in ``docker service ps``."""
+
+
+def _outdated_tasks_on_down_nodes(
+    secret: str, service_names: Iterable[str], context: Context
+) -> list[Task]:
+    """Return the tasks on nodes that are down which may still run a former version of a secret."""
+    swarm = context.swarm
+    if not swarm.lost_tasks:
+        return []
+    version_ids = {version.id for version in swarm.versions_of(context.instance, secret)}
+    behind: set[Task] = set()
+    # The task's own version may be unknown: it was hand-made, or somebody has removed it.
+    for name in service_names:
+        if service := swarm.service_by_name.get(name):
+            in_spec = version_ids & service.secret_ids
+            tasks = swarm.tasks_by_service.get(service.id, ())
+            behind.update(task for task in tasks if not in_spec <= task.secret_ids)
+    # Or its service was removed, or no longer takes the secret.
+    for version_id in version_ids:
+        if version_id not in swarm.services_by_secret:
+            behind.update(swarm.tasks_by_secret.get(version_id, ()))
+    return [task for task in behind if task.live and task.lost]
+
+
+def _with_lost_task_warning(
+    shown: StatusFinding, tasks: Sequence[Task], swarm: SwarmView
+) -> tuple[Reason, str]:
+    """Return a finding's reason and message, with a warning about old tasks on nodes that are down.
+
+    Swarm has replaced such a task, but a node that is only cut off keeps it running. The node may
+    never return, so the secret is ``Synced`` all the same. The warning is appended to the message,
+    so that no other warning hides it. The reason ``UpToDate`` becomes ``NodeLost``.
+    """
+    if not tasks or shown.state != State.SYNCED:
+        return shown.reason, shown.message
+    by_node: dict[str, list[str]] = {}
+    for task in tasks:
+        service = swarm.service_by_id.get(task.service_id)
+        name = service.name if service else "a removed service"
+        node = swarm.node_names.get(task.node, task.node)
+        by_node.setdefault(node, []).append(f"task {task.id[:_SHORT_ID_LENGTH]} of {name}")
+    warnings = []
+    for node, names in sorted(by_node.items()):
+        listed = ", ".join(sorted(names)[:_MAX_TASKS_IN_MESSAGE])
+        if len(names) > _MAX_TASKS_IN_MESSAGE:
+            listed += f" and {len(names) - _MAX_TASKS_IN_MESSAGE} more"
+        warnings.append(
+            f"{listed} may still run a former version on the node {node}, which is down"
+        )
+    message = "; ".join(filter(None, (shown.message, *warnings)))
+    reason = Reason.NODE_LOST if shown.reason == Reason.UP_TO_DATE else shown.reason
+    return reason, message

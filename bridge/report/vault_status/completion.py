@@ -10,6 +10,7 @@ People revoke credentials on these answers, so any doubt means no.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 
 from bridge.decide.versions.aliases import may_task_have_adopted_value
 from bridge.decide.versions.use import (
@@ -22,13 +23,18 @@ from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
+from bridge.model.stored.content_dates import FieldRecord
+from bridge.model.stored.replaced import ReplacedVersion
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.service_kinds import must_wait_until_version_is_confirmed
 from bridge.model.swarm.view import SwarmView
-from bridge.report.vault_status.documents import Certificate, FormerValueState
+from bridge.model.text.times import parse_seconds
+from bridge.model.versions.source import HAND_MADE_VERSION
+from bridge.model.versions.version_name import display_name_of_version
+from bridge.report.vault_status.documents import FormerValueState, FreedValue
 
 _MAY_BE_INVALID = (Reason.LEASE_VANISHED, Reason.LEASE_UNSTABLE, Reason.CREDENTIAL_ENDED)
 
@@ -143,7 +149,7 @@ def _repeats_previous_value(complete: SecretVersion, versions: Sequence[SecretVe
     replaced = next(
         (v for v in versions if v.counts_as_working and v.identity != complete.identity), None
     )
-    if replaced and replaced.id in ids_with_same_value(complete, versions):
+    if replaced and replaced.id in _ids_with_same_value(complete, versions):
         return True
     if replaced and not replaced.identity.is_hand_made:
         return False
@@ -174,7 +180,7 @@ def replaced_version_number(
     """
     if complete is None:
         return None
-    same = ids_with_same_value(complete, versions)
+    same = _ids_with_same_value(complete, versions)
     replaced = next((v for v in versions if v.counts_as_working and v.id not in same), None)
     if replaced is None and complete.replaces:
         return complete.replaces[0].number or None  # it was pruned before the versions in between
@@ -224,32 +230,17 @@ def versions_not_yet_revocable(
     Args:
         complete: The present version, which all services run and are healthy on.
     """
-    same = ids_with_same_value(complete, versions)
+    same = _ids_with_same_value(complete, versions)
     others = [version for version in versions if version.id not in same]
     needed = version_ids_with_needed_value(complete, others, swarm, swarm.as_of)
     if _is_kv_secret_without_users(complete, versions, swarm):
         # No label `unused` will come. Between `docker stack rm` and the next deploy, it would take
         # away the only version that is known to work.
         return [version for version in others if version.id in needed]
-    return [
-        version
-        for version in others
-        if not _is_former_version_no_longer_needed(version, complete, needed)
-    ]
+    return [v for v in others if not _is_no_longer_needed(v, complete, needed)]
 
 
-def valid_certificates(versions: Sequence[SecretVersion]) -> tuple[Certificate, ...]:
-    """Return the certificates that clients still accept, whether or not a task has them."""
-    return tuple(
-        Certificate(
-            version.identity.version, leased.serial, leased.expires, leased.is_retiring_or_invalid
-        )
-        for version in versions
-        if (leased := version.leased) and leased.serial and not leased.gone_at
-    )
-
-
-def ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
+def _ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of all versions that have the same value as the version ``complete``.
 
     ``vault-bridge resync`` mirrors a Vault version again, into another Docker secret. Such
@@ -257,18 +248,6 @@ def ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersio
     """
     copies = [version for version in versions if version.identity == complete.identity]
     return set[str]().union(*(version_ids_with_same_value(copy, versions) for copy in copies))
-
-
-def _is_former_version_no_longer_needed(
-    version: SecretVersion, complete: SecretVersion, needed: Collection[str]
-) -> bool:
-    if version.leased:
-        stays_valid = version.leased.unrevocable or not complete.identity.source.revokes
-        return bool(version.leased.gone_at or (version.leased.retiring and stays_valid))
-    if version.id in needed:
-        return False
-    never_marked = version.is_lost_in_restore or version.identity.source != complete.identity.source
-    return bool(version.unused) or never_marked
 
 
 def is_failure_report_awaiting_rollback(
@@ -304,3 +283,108 @@ def _is_rolling_back(status: RolloutStatus | None) -> bool:
     if status.phase == Phase.BAKING:
         return any(change.record.is_rollback for change in status.changes)
     return status.phase in (Phase.ROLLING_BACK, Phase.UNKNOWN)
+
+
+def values_made_revocable_by(
+    complete: SecretVersion,
+    versions: Sequence[SecretVersion],
+    swarm: SwarmView,
+    outside_vault: Collection[str] = (),
+) -> tuple[FreedValue, ...]:
+    """Return the former values that may be revoked after a rotation; empty if they are not known.
+
+    The caller must have checked that none of the former values is still needed.
+
+    Args:
+        complete: The version that has replaced them, and that all services now run.
+        outside_vault: The ids of the versions whose number does not stand for them in Vault.
+    """
+    names_in_use = {alias.name for alias in swarm.aliases_of(complete.instance, complete.secret)}
+    names_in_use.add(complete.docker_name)
+    same = _ids_with_same_value(complete, versions)
+    records = [version.fields for version in versions if version.id in same and version.fields]
+    freed = []
+    for entry in dict.fromkeys(_replaced_versions(complete, versions)):
+        is_name_reused = entry.docker_name in names_in_use
+        value = _as_revocable_value(entry, complete, outside_vault, is_name_reused=is_name_reused)
+        fields = _revocable_fields(entry, records)
+        if fields is None or fields:
+            freed.append(replace(value, fields=tuple(sorted(fields or ()))))
+    return tuple(dict.fromkeys(freed))
+
+
+def _revocable_fields(entry: ReplacedVersion, records: Sequence[FieldRecord]) -> set[str] | None:
+    """Return a former version's fields whose values may be revoked; None if no record tells.
+
+    Args:
+        records: Those of the versions with the present values, newest first.
+    """
+    successors = [record for record in records if record.former and record.former.id == entry.id]
+    uncompared = {name for record in successors for name in record.uncompared}
+    for record in records:
+        if record.has_compared(entry.id):
+            moved = record.moved.get(entry.id, ())
+            return uncompared.union(record.gone.get(entry.id, ())).difference(moved)
+    return uncompared or None
+
+
+def _replaced_versions(
+    complete: SecretVersion, versions: Sequence[SecretVersion]
+) -> list[ReplacedVersion]:
+    """Return the versions that services had when the rotation to ``complete`` began."""
+    same = _ids_with_same_value(complete, versions)
+    good = [version for version in versions if version.counts_as_working and version.id not in same]
+    # A copy from `resync` has no label of its own.
+    labelled = next((v for v in versions if v.identity == complete.identity and v.replaces), None)
+    if labelled is None:
+        return [v.as_replaced_version(complete.identity) for v in _last_replaced(complete, good)]
+    # The label cannot know what was adopted or rolled out after it was written.
+    further = (v for v in good if parse_seconds(v.good) > labelled.managed_since)
+    recorded = [entry for entry in labelled.replaces if entry.id not in same]
+    return [*recorded, *(version.as_replaced_version(complete.identity) for version in further)]
+
+
+def _as_revocable_value(
+    entry: ReplacedVersion,
+    complete: SecretVersion,
+    outside_vault: Collection[str],
+    *,
+    is_name_reused: bool,
+) -> FreedValue:
+    if entry.number and entry.id in outside_vault:
+        # After a restore, Vault may have counted past a number that it has given to another value.
+        entry = replace(entry, number=None)
+    if entry.number is None:
+        text = f"{entry.docker_name} (its number no longer applies in Vault)"
+    else:
+        name = display_name_of_version(
+            complete.secret,
+            entry.number,
+            entry.docker_name,
+            has_files=bool(complete.file),
+            is_generation=complete.identity.source.leased,
+        )
+        text = str(name)
+    if is_name_reused:
+        text = f"the former {text}"  # the Docker secret of that name has the new value now
+    elif entry.number == HAND_MADE_VERSION:
+        text = f"the hand-made {text}"  # its name may end in the number of Vault's new version
+    return FreedValue(text, entry.docker_name, entry.number or None)
+
+
+def _last_replaced(complete: SecretVersion, good: Sequence[SecretVersion]) -> list[SecretVersion]:
+    """Return the newest of ``good``, and any older ones declared unused at the same time."""
+    if not good or (good[0].identity.is_hand_made and complete.since):
+        return []  # a version in between is gone, and a list without it would mislead
+    last, *older = good
+    return [last, *(version for version in older if last.unused and version.unused == last.unused)]
+
+
+def _is_no_longer_needed(
+    version: SecretVersion, complete: SecretVersion, needed: Collection[str]
+) -> bool:
+    if version.leased:
+        stays_valid = version.leased.unrevocable or not complete.identity.source.revokes
+        return bool(version.leased.gone_at or (version.leased.retiring and stays_valid))
+    never_marked = version.is_lost_in_restore or version.identity.source != complete.identity.source
+    return version.id not in needed and bool(version.unused or never_marked)

@@ -95,7 +95,7 @@ class FieldChanges:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class Outcome:
+class VersionOutcome:
     """The fate of one version of a Vault path, with regard to one secret.
 
     Attributes:
@@ -234,20 +234,20 @@ class SecretStatus:
     vault_name: str | None = None
     running_name: str | None = None
     running_outside_vault: str | None = None
-    outcomes: tuple[Outcome, ...] | None = None
+    outcomes: tuple[VersionOutcome, ...] | None = None
 
     @property
     def unfinished_state(self) -> OutcomeState:
         """The outcome of a version that some task still lacks, and that has not failed."""
         return "held" if self.rollout == "held" else "rolling"
 
-    def outcome_of(self, path: str, version: Version) -> Outcome | None:
+    def outcome_of(self, path: str, version: Version) -> VersionOutcome | None:
         """Return the outcome of a version of ``source`` or ``rotate_on``; None if there is none."""
         key = path, version.version, version.created
         return next((o for o in self.outcomes or () if (o.path, o.version, o.created) == key), None)
 
     @property
-    def current_outcome(self) -> Outcome | None:
+    def current_outcome(self) -> VersionOutcome | None:
         """The outcome of Vault's current version, or of the newest generation; None without one."""
         if self.seen and not self.rotate_on:
             return self.outcome_of(self.source, self.seen)

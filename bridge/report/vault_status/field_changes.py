@@ -10,13 +10,15 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import astuple
 
 from bridge import encode
-from bridge.report.vault_status.documents import FieldChanges, Outcome
+from bridge.report.vault_status.documents import FieldChanges, VersionOutcome
 
 _NOT_COMPARED = "not compared with the former version, which the bridge could not read"
 _MOVED = "former value is still in another field"
 
 
-def changes_of_write(outcomes: Iterable[Outcome], only: Collection[str] = ()) -> FieldChanges:
+def changes_of_write(
+    outcomes: Iterable[VersionOutcome], only: Collection[str] = ()
+) -> FieldChanges:
     """Return the changes that a write made in any of the secrets.
 
     Args:
@@ -46,7 +48,7 @@ def changes_of_write(outcomes: Iterable[Outcome], only: Collection[str] = ()) ->
 
 
 def steps_if_no_rotation(
-    outcomes: Sequence[Outcome], changes: FieldChanges, required: Collection[str]
+    outcomes: Sequence[VersionOutcome], changes: FieldChanges, required: Collection[str]
 ) -> list[str]:
     """Return what to do about a write that all tasks have; empty if it confirms a rotation.
 
@@ -67,7 +69,9 @@ def steps_if_no_rotation(
     return [] if required else _steps_if_no_sure_rotation(outcomes, changes)
 
 
-def _steps_if_no_sure_rotation(outcomes: Sequence[Outcome], changes: FieldChanges) -> list[str]:
+def _steps_if_no_sure_rotation(
+    outcomes: Sequence[VersionOutcome], changes: FieldChanges
+) -> list[str]:
     """Return what to do unless the write has replaced some value, and added no field."""
     if FieldChanges() in (outcome.fields for outcome in outcomes if outcome.state == "done"):
         return ["revoke only what you know that you replaced: the bridge has not recorded that"]

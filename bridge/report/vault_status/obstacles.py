@@ -196,20 +196,7 @@ def _obstacles_from_other_secrets(
     if names := abbreviated_list(sorted(behind)):
         step = Step(f"take the next step that is listed for {names}", by=Owner.WRITER)
         yield Obstacle(f"the former value is still used through {names}, of the same path", (step,))
-    removed = [version for version in users if version.secret not in behind]
-    if removed:
-        yield _obstacle_from_unconfigured_secrets(removed, swarm)
-
-
-def _obstacle_from_unconfigured_secrets(
-    used: Sequence[SecretVersion], swarm: SwarmView
-) -> Obstacle:
-    if aliases := leftover_aliases(used, swarm):
-        text = f"the leftover alias {abbreviated_list(aliases)} has the former value"
-        return Obstacle(text, (alias_removal_step(aliases),), holds=True)
-    names = abbreviated_list(sorted({version.secret for version in used}))
-    step = Step(f"take {names} out of its services")
-    return Obstacle(f"{names} of the same path is in use, but not configured", (step,))
+    yield from _obstacles_from_unconfigured([v for v in users if v.secret not in behind], swarm)
 
 
 def obstacle_from_hand_made_secrets(condition: Condition) -> Obstacle:
@@ -239,3 +226,14 @@ def obstacle_from_hand_made_secrets(condition: Condition) -> Obstacle:
     if any(case.reason == Reason.HAND_MADE_IN_USE for case in condition.own_steps):
         return replace(obstacle, steps=advice_steps_for(condition, Reason.HAND_MADE_IN_USE))
     return obstacle
+
+
+def _obstacles_from_unconfigured(
+    used: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[Obstacle]:
+    if aliases := leftover_aliases(used, swarm):
+        text = f"the leftover alias {abbreviated_list(aliases)} has the former value"
+        yield Obstacle(text, (alias_removal_step(aliases),), holds=True)
+    elif names := abbreviated_list(sorted({version.secret for version in used})):
+        step = Step(f"take {names} out of its services")
+        yield Obstacle(f"{names} of the same path is in use, but not configured", (step,))

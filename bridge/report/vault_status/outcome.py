@@ -19,10 +19,10 @@ from bridge.model.text.times import parse_seconds
 from bridge.report.vault_status.documents import (
     FieldChanges,
     FormerValueState,
-    Outcome,
     OutcomeState,
     SecretStatus,
     Version,
+    VersionOutcome,
 )
 
 _MAX_RECENT_WRITES = 10
@@ -31,7 +31,7 @@ _MAX_RECENT_WRITES = 10
 
 def outcomes_of_writes(
     status: SecretStatus, writes: Sequence[Version], records: Mapping[int, FieldRecord]
-) -> list[Outcome]:
+) -> list[VersionOutcome]:
     """Return the outcomes of the versions of a secret's KV path, except the superseded ones.
 
     Args:
@@ -50,7 +50,7 @@ def outcomes_of_writes(
         fields = FieldChanges()
         if has_current_value:
             fields = _field_changes(write, status, records, former)
-        outcome = Outcome(
+        outcome = VersionOutcome(
             path=status.source, version=write.version, created=write.created, fields=fields
         )
         if is_complete and has_current_value:
@@ -78,8 +78,8 @@ def _has_current_value(write: Version, status: SecretStatus) -> bool:
 
 
 def _without_repeated_values(
-    outcome: Outcome, record: FieldRecord | None, writes: Sequence[Version]
-) -> Outcome:
+    outcome: VersionOutcome, record: FieldRecord | None, writes: Sequence[Version]
+) -> VersionOutcome:
     """Return an outcome that names a freed value only by the last version that had it.
 
     Say that v2 only adds a field, and v3 replaces the password. Then v1 and v2 had one password.
@@ -177,24 +177,28 @@ def _changes_without_record(
     return FieldChanges()
 
 
-def outcomes_of_credentials(status: SecretStatus, requests: Sequence[Version]) -> list[Outcome]:
+def outcomes_of_credentials(
+    status: SecretStatus, requests: Sequence[Version]
+) -> list[VersionOutcome]:
     """Return the outcomes of a secret's generations, and of the writes that requested them.
 
     Args:
         requests: The versions of the path in ``rotate_on``, oldest first.
     """
     outcomes = [
-        Outcome(path=status.source, version=credential.version, created="", state="failed")
+        VersionOutcome(path=status.source, version=credential.version, created="", state="failed")
         for credential in status.failed
     ]
     if status.complete:  # it cannot have failed
-        outcome = Outcome(path=status.source, version=status.complete.version, created="")
+        outcome = VersionOutcome(path=status.source, version=status.complete.version, created="")
         outcomes.append(_once_all_tasks_have_it(outcome, status, status.former))
     return outcomes + [_outcome_of_request(each, status) for each in requests[-_MAX_RECENT_WRITES:]]
 
 
-def _outcome_of_request(request: Version, status: SecretStatus) -> Outcome:
-    outcome = Outcome(path=status.rotate_on or "", version=request.version, created=request.created)
+def _outcome_of_request(request: Version, status: SecretStatus) -> VersionOutcome:
+    outcome = VersionOutcome(
+        path=status.rotate_on or "", version=request.version, created=request.created
+    )
     issued = {
         answer.version
         for answer in status.answers or ()
@@ -212,8 +216,8 @@ def _outcome_of_request(request: Version, status: SecretStatus) -> Outcome:
 
 
 def _once_all_tasks_have_it(
-    outcome: Outcome, status: SecretStatus, former: FormerValueState
-) -> Outcome:
+    outcome: VersionOutcome, status: SecretStatus, former: FormerValueState
+) -> VersionOutcome:
     """Return the outcome of a version that all tasks have, given the state of the former value."""
     state = _state_by_former_value(status, former, outcome.fields or FieldChanges())
     if state == "done":

@@ -10,12 +10,11 @@ from __future__ import annotations
 import json
 import zlib
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from bridge.model.cycle.conditions import Condition, Hold
+from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.text.masking import mask_stored_text
-from bridge.report.instance_holds import condition_from_instance_hold
 from bridge.report.vault_status import advice
 from bridge.report.vault_status.documents import (
     PAGES,
@@ -46,6 +45,9 @@ class MeasuredRow:
 def row_of(name: str, status: SecretStatus) -> SecretRow:
     """Return a secret's row for ``list``, built from its status document."""
     state, reason = _state_and_reason(status)
+    overdue = status.overdue
+    if overdue is None and status.reason in (Reason.OVERDUE, Reason.UP_TO_DATE):
+        overdue = status.reason == Reason.OVERDUE  # the first stored format has only the reason
     return SecretRow(
         secret=name,
         source=status.source,
@@ -56,7 +58,7 @@ def row_of(name: str, status: SecretStatus) -> SecretRow:
         created=status.created or _version_creation_time(status),
         state=state,
         reason=reason,
-        overdue=_is_overdue(status),
+        overdue=overdue,
         overdue_at=status.overdue_at,
         expires=status.expires,
         summary=status.summary,
@@ -71,8 +73,12 @@ def row_of(name: str, status: SecretStatus) -> SecretRow:
 
 
 def row_for_unresolved_name(condition: Condition) -> SecretRow:
-    """Return the row of a failing tree, or of a secret that a service names but nothing defines."""
+    """Return the row of a failing tree, or of a secret that a service names but nothing defines.
+
+    A condition without a name stands for a hold of the whole instance.
+    """
     source = condition.source
+    summary = "it is not mirrored" if condition.name else "the whole instance is held"
     steps = advice.VaultUserAdviser(condition).advice()
     return SecretRow(
         secret=condition.name,
@@ -80,17 +86,11 @@ def row_for_unresolved_name(condition: Condition) -> SecretRow:
         state=condition.state,
         reason=condition.reason,
         overdue=False,
-        summary=f"it is not mirrored ({condition.reason})",
+        summary=f"{summary} ({condition.reason})",
         message=_truncate_long_message(condition.message),
         to_do=steps.to_do,
         next_step=steps.next_step,
     )
-
-
-def row_for_instance_hold(hold: Hold) -> SecretRow:
-    """Return the row of ``list`` for a hold of the whole instance. Its secret name is empty."""
-    row = row_for_unresolved_name(condition_from_instance_hold(hold))
-    return replace(row, summary=f"the whole instance is held ({hold.reason})")
 
 
 def measure_row(row: SecretRow) -> MeasuredRow:
@@ -107,19 +107,16 @@ def measure_row(row: SecretRow) -> MeasuredRow:
 def paginate_measured(rows: Sequence[MeasuredRow]) -> dict[str, RowPage]:
     """Split rows whose sizes are already known into pages, and return the pages by Vault path."""
     count = 1
-    while count < len(rows) and _largest_page_bytes(rows, count) > MAX_PAGE_BYTES:
+    while True:
+        shares: list[list[MeasuredRow]] = [[] for _ in range(count)]
+        for measured in rows:
+            shares[measured.checksum % count].append(measured)
+        if count >= len(rows) or all(sum(m.size for m in s) <= MAX_PAGE_BYTES for s in shares):
+            return {
+                f"{PAGES}{number}": RowPage(count, tuple(measured.row for measured in share))
+                for number, share in enumerate(shares)
+            }
         count *= 2
-    shares: list[list[SecretRow]] = [[] for _ in range(count)]
-    for measured in rows:
-        shares[measured.checksum % count].append(measured.row)
-    return {f"{PAGES}{number}": RowPage(count, tuple(share)) for number, share in enumerate(shares)}
-
-
-def _largest_page_bytes(rows: Sequence[MeasuredRow], count: int) -> int:
-    totals = [0] * count
-    for measured in rows:
-        totals[measured.checksum % count] += measured.size
-    return max(totals)
 
 
 def _truncate_long_message(message: str) -> str:
@@ -148,12 +145,6 @@ def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
         return status.state, status.reason  # a warning, until a rotation passes the service by
     state = State.HELD if status.rollout == "held" else State.ROLLING
     return state, next((reason for reason in reasons if reason != Reason.UP_TO_DATE), "")
-
-
-def _is_overdue(status: SecretStatus) -> bool | None:
-    if status.overdue is None and status.reason in (Reason.OVERDUE, Reason.UP_TO_DATE):
-        return status.reason == Reason.OVERDUE  # the first stored format has only the reason
-    return status.overdue
 
 
 def _version_creation_time(status: SecretStatus) -> str | None:

@@ -33,7 +33,10 @@ from bridge.model.text.times import timestamp, timestamp_or_none
 from bridge.model.vault.view import NOT_READ_YET
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import InvalidatedBy, Source
-from bridge.report.instance_holds import instance_holds_not_in_conditions
+from bridge.report.instance_holds import (
+    condition_from_instance_hold,
+    instance_holds_not_in_conditions,
+)
 from bridge.report.vault_status import advice, obstacles, pages, wording
 from bridge.report.vault_status.changes import ChangeTracker
 from bridge.report.vault_status.completion import (
@@ -42,12 +45,13 @@ from bridge.report.vault_status.completion import (
     is_failure_report_awaiting_rollback,
     replaced_version_number,
     state_of_value_before_rotation,
-    valid_certificates,
+    values_made_revocable_by,
     versions_not_yet_revocable,
 )
 from bridge.report.vault_status.documents import (
     INDEX,
     SECRETS,
+    Certificate,
     Index,
     RolloutState,
     RowPage,
@@ -56,11 +60,10 @@ from bridge.report.vault_status.documents import (
     TreeEntry,
     Version,
 )
-from bridge.report.vault_status.freed import values_made_revocable_by
-from bridge.report.vault_status.numbering import VaultNumbering
 from bridge.report.vault_status.obstacles import Obstacle
 from bridge.report.vault_status.outcome import outcomes_of_credentials, outcomes_of_writes
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus, requests_status
+from bridge.report.vault_status.wording import VaultNumbering
 from bridge.sources.static.source import StaticRoles
 
 MAX_ANNOTATION_BYTES = 512
@@ -266,7 +269,10 @@ def _assemble_documents(
     summaries: defaultdict[Source, dict[str, SecretStatus]] = defaultdict(dict)
     unresolved: dict[str, str] = {}
     instance_holds = instance_holds_not_in_conditions(plan.conditions, plan.holds)
-    rows = [pages.measure_row(pages.row_for_instance_hold(hold)) for hold in instance_holds]
+    rows = [
+        pages.measure_row(pages.row_for_unresolved_name(c))
+        for c in map(condition_from_instance_hold, instance_holds)
+    ]
     for condition in plan.conditions:
         name = condition.name
         entry = entries.get(name)
@@ -318,16 +324,17 @@ def _summary_for_kv_metadata(statuses: Mapping[str, SecretStatus]) -> str:
     text, *others = {status.summary for status in statuses.values()}
     if others:
         # Secrets without a problem come last, since the size limit cuts the end.
-        ordered = sorted(statuses.items(), key=lambda item: _needs_no_attention(item[1]))
+        settled = {
+            name: (status.state, status.rollout) == (State.SYNCED, "idle")
+            and status.former != "in use"
+            and not status.overdue
+            for name, status in statuses.items()
+        }
+        ordered = sorted(statuses.items(), key=lambda item: settled[item[0]])
         text = " | ".join(f"{name}: {status.summary}" for name, status in ordered)
     if len(text.encode()) <= MAX_ANNOTATION_BYTES:
         return text
     return text.encode()[: MAX_ANNOTATION_BYTES - 3].decode(errors="ignore") + "..."
-
-
-def _needs_no_attention(status: SecretStatus) -> bool:
-    is_settled = status.state == State.SYNCED and status.rollout == "idle"
-    return is_settled and status.former != "in use" and not status.overdue
 
 
 @dataclass(frozen=True, slots=True)
@@ -450,7 +457,7 @@ class _SecretStatusBuilder:
             current: The mirrored copy of ``latest``, or the newest generation.
             complete: The version that all tasks have, and are healthy on.
         """
-        condition, swarm, versions = self.condition, self.world.swarm, self.versions
+        condition, swarm = self.condition, self.world.swarm
         since = current.since if current else None
         fields = fields_used(self.desired.content) if self.desired else None
         return SecretStatus(
@@ -475,7 +482,7 @@ class _SecretStatusBuilder:
             through=since.through if since else None,
             fields=() if self.source.leased else tuple(sorted(fields or ())),
             resumes=self._resume_time(current),
-            certificates=valid_certificates(versions),
+            certificates=self._valid_certificates(),
             created=timestamp_or_none(condition.created),
             overdue=condition.overdue,
             overdue_at=timestamp_or_none(condition.overdue_at),
@@ -487,6 +494,16 @@ class _SecretStatusBuilder:
             unrevoked=tuple(credential.version for credential in condition.unrevoked),
             kept_users=tuple(user.name for user in condition.unconfirmed_users if user.has_access),
             unchecked=condition.unchecked,
+        )
+
+    def _valid_certificates(self) -> tuple[Certificate, ...]:
+        """Return the certificates that clients still accept, whether or not a task has them."""
+        return tuple(
+            Certificate(
+                v.identity.version, leased.serial, leased.expires, leased.is_retiring_or_invalid
+            )
+            for v in self.versions
+            if (leased := v.leased) and leased.serial and not leased.gone_at
         )
 
     def _is_tested(self, version: SecretVersion | None, status: SecretStatus) -> bool:

@@ -60,26 +60,18 @@ def requests_status(swarm: SwarmView, *, configured: bool) -> RequestsStatus | N
         state, message = "Unreadable", log.problem
     elif not log.after:
         state, message = "Starting", "the bridge has yet to read the path for the first time"
+    latest = log.answers[-1:]
+    since = parse_seconds(latest[0].at) - OLD_ANSWER_SECONDS if latest else 0.0
+    lost = [
+        a for a in log.answers[:-1] if a.is_for_dropped_versions and parse_seconds(a.at) > since
+    ]
     return RequestsStatus(
         path=log.path,
         state=state,
         message=message,
-        summary=_latest_answers_summary(log.answers),
+        summary=" ".join(map(answer_line, (*lost, *latest))),
         answers=log.answers[::-1],
     )
-
-
-def _latest_answers_summary(answers: tuple[RequestAnswer, ...]) -> str:
-    if not answers:
-        return ""
-    *earlier, latest = answers
-    since = parse_seconds(latest.at) - OLD_ANSWER_SECONDS
-    lost = [
-        answer
-        for answer in earlier
-        if answer.is_for_dropped_versions and parse_seconds(answer.at) > since
-    ]
-    return " ".join(map(answer_line, (*lost, latest)))
 
 
 def answer_line(answer: RequestAnswer) -> str:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import StatusSettings, VaultSettings
 from bridge.model.vault.policy_rule import Rule
@@ -56,7 +54,20 @@ def status_reader_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, .
             glob=True,
         ),
     ]
-    rules += _rules_to_find_other_swarms(desired, status)
+    # Without --status, `wait` must see whether a swarm in a further mount uses the path. These
+    # rules show which paths such a swarm mirrors, and not the status of its secrets.
+    default = StatusSettings()
+    if status.prefix == default.prefix:
+        mounts = {s.mount for s in desired.sources if isinstance(s, KvPath | KvPrefix)}
+        for mount in sorted({default.mount, *mounts} - {status.mount}):
+            rules.append(
+                Rule(f"{mount}/metadata/{default.prefix}/", ("list",), "find other swarms")
+            )
+            for key in (HEARTBEAT, INDEX):
+                path = f"{mount}/data/{default.prefix}/+/{key}"
+                rules.append(
+                    Rule(path, ("read",), "see whether they use the path", any_segment=True)
+                )
     why = "see which version to wait for"
     for path, glob in _metadata_paths(desired, requests=True).items():
         rules.append(Rule(path, ("list", "read") if glob else ("read",), why, glob=glob))
@@ -67,23 +78,6 @@ def status_reader_rules(desired: Desired, vault: VaultSettings) -> tuple[Rule, .
         )
     why = "optional: tell an invalid token from a missing capability"
     return (*rules, Rule("auth/token/lookup-self", ("read",), why))
-
-
-def _rules_to_find_other_swarms(desired: Desired, status: StatusSettings) -> Iterator[Rule]:
-    """Yield the rules for the further mounts in which ``wait`` looks for a status by default.
-
-    Without them it cannot tell that no swarm there uses the path. They show which paths such a
-    swarm mirrors, and not the status of its secrets.
-    """
-    default = StatusSettings()
-    if status.prefix != default.prefix:
-        return  # `wait` needs --status then, and looks nowhere else
-    sources = (s for s in desired.sources if isinstance(s, KvPath | KvPrefix))
-    for mount in sorted({default.mount, *(source.mount for source in sources)} - {status.mount}):
-        yield Rule(f"{mount}/metadata/{default.prefix}/", ("list",), "find other swarms")
-        for key in (HEARTBEAT, INDEX):
-            path = f"{mount}/data/{default.prefix}/+/{key}"
-            yield Rule(path, ("read",), "see whether they use the path", any_segment=True)
 
 
 def _metadata_paths(desired: Desired, *, requests: bool) -> dict[str, bool]:

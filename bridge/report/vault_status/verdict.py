@@ -13,23 +13,31 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from math import ceil, inf
 
 from bridge import encode
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Content, Format, Tree
-from bridge.model.reasons import ADVANCING, NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason, State
+from bridge.model.reasons import (
+    ADVANCING,
+    GONE_FROM_VAULT,
+    NOT_CONFIGURED,
+    VAULT_UNAVAILABLE,
+    Reason,
+    State,
+)
 from bridge.model.text.masking import mask_stored_text
-from bridge.model.text.times import parse_seconds, rounded_duration_text
+from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
     SECRETS,
     HeartbeatDocument,
     Index,
-    Outcome,
     OutcomeState,
     SecretStatus,
     Version,
+    VersionOutcome,
 )
 from bridge.report.vault_status.explanation import (
     ASK_OPERATORS,
@@ -123,7 +131,7 @@ class WaitVerdict:
     to_do: str = ""
     lasted: float = 0.0
     ends_in: float | None = None
-    outcome: Outcome | None = field(default=None, kw_only=True)
+    outcome: VersionOutcome | None = field(default=None, kw_only=True)
     status: SecretStatus | None = field(default=None, kw_only=True, repr=False)
     keep_former: bool = field(default=True, kw_only=True)
     is_imminent: bool = field(default=False, kw_only=True)
@@ -173,9 +181,9 @@ class WaitGoal:
 
     @property
     def awaited_text(self) -> str:
-        """The awaited version or credential as messages name it: ``v2 of secret/shop/db``."""
+        """The awaited version or credential, to begin a sentence: ``v2 of secret/shop/db``."""
         if self.is_request:
-            return f"the credential requested at {self.path}"
+            return f"The credential requested at {self.path}"
         return f"v{self.wanted.version} of {self.path}"
 
 
@@ -377,14 +385,14 @@ def _why_status_has_no_answer(goal: WaitGoal, status: SecretStatus) -> WaitVerdi
     return WaitVerdict(WaitResult.UNCONFIRMED, f"the bridge has not seen {unseen} yet")
 
 
-def _outcome_of(goal: WaitGoal, status: SecretStatus) -> Outcome | None:
+def _outcome_of(goal: WaitGoal, status: SecretStatus) -> VersionOutcome | None:
     """Return the outcome of the awaited version; None if it is superseded."""
     if goal.current:
         return status.outcome_of(goal.path, goal.wanted)
     outcome = status.outcome_of(status.source, goal.wanted)  # for both roles of a static pair
     number = goal.wanted.version
     if outcome is None and number >= (status.vault_version or 0):  # unfinished, or not issued
-        return Outcome(
+        return VersionOutcome(
             path=status.source, version=number, created="", state=status.unfinished_state
         )
     return outcome
@@ -483,3 +491,88 @@ def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdic
     reasons = ADVANCING | {Reason.WAITING_FOR_TURN}
     advances = result == WaitResult.ROLLING and any(s.reason in reasons for s in status.services)
     return WaitVerdict(result, text, status.to_do, steps=status.steps, is_advancing=advances)
+
+
+_SHORT_PERIOD = 2
+"""Poll periods up to this many seconds are ignored: ``wait`` takes longer to give up on a hold."""
+
+_MAX_REPORT_DELAY = 5.0
+"""Maximum seconds between the bridge's read of a path and the status that shows the result."""
+
+_READ_ERRORS = GONE_FROM_VAULT | {Reason.VAULT_REFUSED, Reason.VERSION_DELETED, Reason.MANY_MISSING}
+"""The holds that the next read may lift although nobody has written a version."""
+
+
+def with_time_of_next_vault_read(
+    verdict: WaitVerdict,
+    goal: WaitGoal,
+    instance: InstanceDocuments,
+    secret: str,
+    *,
+    started: float,
+    indexed: float = inf,
+) -> WaitVerdict:
+    """Return a result of ``wait`` whose message says when the bridge next reads the path.
+
+    Say that the bridge was denied a path, and the user corrects the policy and runs ``wait``. The
+    status shows the old error until the next read, so ``wait`` must not fail on that error yet. A
+    success needs no such care: it always rests on a read that has seen Vault's current version.
+
+    The time is added only if that read may change the result, and the bridge polls slowly.
+
+    Some holds, as for a denied path or a deleted version, may be gone at the next read. Such a hold
+    is reported as ``UNCONFIRMED`` until the bridge has had time to read the path again.
+
+    Args:
+        started: When ``wait`` began.
+        indexed: When the instance's index was written.
+    """
+    period = instance.heartbeat.poll_period if instance.heartbeat else None
+    if goal.current is None or period is None or period <= _SHORT_PERIOD:
+        return verdict
+    pace = f"reads the path every {duration_text(period)}"
+
+    if verdict.result == WaitResult.HELD:
+        written = parse_seconds(goal.current.created)
+        if secret and _is_held_by_vault_read_error(instance, secret):
+            due = ceil(started + period)
+        elif _may_hold_predate_write(goal, instance, secret, is_index_older=indexed < written):
+            due = ceil(written + period)
+        else:
+            return verdict
+        if instance.now > due + _MAX_REPORT_DELAY:
+            return verdict
+        message = f"the bridge {pace}, next by {timestamp(due)}. Until now: {verdict.message}"
+        return replace(verdict, result=WaitResult.UNCONFIRMED, message=message)
+
+    status = instance.secrets.get(secret)
+    is_unseen = status is None or status.seen != goal.current
+    if secret and verdict.result == WaitResult.UNCONFIRMED and is_unseen:
+        due = ceil(parse_seconds(goal.current.created) + period)
+        if instance.now > due + HEARTBEAT_LEEWAY:
+            return replace(verdict, message=f"{verdict.message}; it normally {pace}")
+        return replace(verdict, message=f"{verdict.message}; it {pace}, next by {timestamp(due)}")
+    return verdict
+
+
+def _may_hold_predate_write(
+    goal: WaitGoal, instance: InstanceDocuments, secret: str, *, is_index_older: bool
+) -> bool:
+    """Return whether a hold may be from before the bridge read the path's current version."""
+    status = instance.secrets.get(secret)
+    if status is None:
+        return is_index_older  # the index has the hold, as for a path that a tree refuses
+    # A tree takes a deleted path up again. An entry that was removed does not come back.
+    index = instance.index
+    is_of_tree = index is not None and any(goal.path.startswith(t.folder) for t in index.trees)
+    return is_of_tree and status.reason in NOT_CONFIGURED and status.seen != goal.current
+
+
+def _is_held_by_vault_read_error(instance: InstanceDocuments, secret: str) -> bool:
+    if status := instance.secrets.get(secret):
+        return status.reason in _READ_ERRORS or status.cause in _READ_ERRORS
+    # Without a document, it is a path that a tree does not mirror yet.
+    unresolved = instance.index.unresolved if instance.index else {}
+    if secret in unresolved:
+        return unresolved[secret] in _READ_ERRORS
+    return not _READ_ERRORS.isdisjoint(unresolved.values())

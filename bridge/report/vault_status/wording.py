@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterator, Sequence
+from dataclasses import dataclass
 
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.documents import Document, KvDocument, Unreadable
+from bridge.model.versions.source import Source
 from bridge.report.terminal.rows import abbreviated_list
 from bridge.report.unconfirmed_users import unconfirmed_users_warning
-from bridge.report.vault_status.documents import FieldChanges, Outcome, SecretStatus
-from bridge.report.vault_status.numbering import VaultNumbering
+from bridge.report.vault_status.documents import FieldChanges, SecretStatus, VersionOutcome
 
 _ALTHOUGH_IN_USE = {
     Reason.UP_TO_DATE: "its rotation is not finished",
@@ -83,12 +85,6 @@ def _names_of(ids: Container[str], numbering: VaultNumbering) -> list[str]:
     return list(dict.fromkeys(map(numbering.name_of, versions)))
 
 
-def _versions_in_use_text(in_tasks: Sequence[str], in_specs: Sequence[str]) -> str:
-    if in_specs and not in_tasks:  # "no version is in use" would invite a revocation
-        return f"no task is running, and the next would get {' or '.join(in_specs)}"
-    return f"{' and '.join(in_tasks) or 'no version'} {'are' if in_tasks[1:] else 'is'} in use"
-
-
 def _where_it_failed(version: SecretVersion, swarm: SwarmView) -> str:
     ids = version.failed_service_ids
     names = sorted(swarm.service_by_id[id_].name for id_ in ids if id_ in swarm.service_by_id)
@@ -101,7 +97,7 @@ def _where_it_failed(version: SecretVersion, swarm: SwarmView) -> str:
     return f"{where} and was rolled back" if is_rolled_back else where
 
 
-def _former_value_text(outcome: Outcome | None) -> str:
+def _former_value_text(outcome: VersionOutcome | None) -> str:
     """Return the end of a summary, which says what ``wait`` says about the former value."""
     state = outcome.state if outcome else None
     changes = (outcome and outcome.fields) or FieldChanges()
@@ -193,3 +189,62 @@ def _credential_warnings(
         yield warning
     if condition.unchecked:
         yield condition.unchecked.message
+
+
+@dataclass(frozen=True, slots=True)
+class VaultNumbering:
+    """Vault's numbers for the versions of one secret, which are all that this reader can look up.
+
+    A team has moved in with `smtp_pass_v3`, which is version 1 in Vault. The next Docker secret is
+    `smtp_pass_v2_ckcs`. Those names look like a downgrade, so the status in Vault says "v1" and
+    "v2". Only a value that Vault lacks goes by its Docker secret.
+
+    With `rotate_on`, the reader waits for a version of that path, and would take "v2" for one of
+    those. So the status calls such a credential `db_v2`.
+
+    Attributes:
+        document: Vault's latest answer for ``source``.
+        versions: The secret's versions, newest first.
+        prefix: The text before ``vN``: the secret's name and ``_`` if it has ``rotate_on``.
+    """
+
+    source: Source
+    document: Document | Unreadable
+    versions: Sequence[SecretVersion]
+    prefix: str
+
+    def is_outside_vault(self, version: SecretVersion) -> bool:
+        """Return whether the version's number stands for another value in Vault, or for none.
+
+        Its value was made by hand, is from a former path, or is from before the path was deleted
+        or Vault was restored.
+        """
+        identity, document = version.identity, self.document
+        if identity.is_hand_made or identity.source != self.source or version.is_lost_in_restore:
+            return True
+        if self.source.leased:
+            return False
+        if not isinstance(document, KvDocument):
+            return identity.path_created != self.versions[0].identity.path_created
+        if in_vault := document.versions.get(identity.version):
+            return in_vault.created != identity.created
+        # Vault forgets versions beyond `max_versions`, and does not reuse their numbers.
+        return identity.path_created != document.path_created or identity.version > document.current
+
+    def name_of(self, version: SecretVersion) -> str:
+        """Return a version's name: ``v2``, or its Docker secret if Vault lacks the value."""
+        if self.is_outside_vault(version):
+            return version.docker_name
+        if self.source.leased and version.name.docker_name:
+            return str(version.name)
+        return self.name_of_number(version.identity.version)
+
+    def name_of_number(self, number: int) -> str:
+        """Return the name of a version of the source, which need not be mirrored."""
+        return f"{self.prefix}v{number}"
+
+
+def _versions_in_use_text(in_tasks: Sequence[str], in_specs: Sequence[str]) -> str:
+    if in_specs and not in_tasks:  # "no version is in use" would invite a revocation
+        return f"no task is running, and the next would get {' or '.join(in_specs)}"
+    return f"{' and '.join(in_tasks) or 'no version'} {'are' if in_tasks[1:] else 'is'} in use"

@@ -14,7 +14,7 @@ from bridge.cli.wait.follow import closing_lines
 from bridge.encode.console import TextConsole
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.reasons import Reason
-from bridge.report.vault_status import inventory, inventory_output, pages
+from bridge.report.vault_status import inventory, pages
 from bridge.report.vault_status.advice import RequestPath
 from bridge.report.vault_status.documents import (
     Index,
@@ -188,9 +188,9 @@ def test_a_damaged_page_is_not_understood(text):
 def test_the_text_of_a_row_stays_text():
     row = SecretRow(secret="=1+1", state="Held", summary="@x\n\x1b[2J[red]", to_do="-\x1b[2J,")
     listings = [inventory.InstanceListing(name="+a", state="Running", rows=(row,))]
-    (record,) = csv.DictReader(io.StringIO(inventory_output.csv_of(listings)))
+    (record,) = csv.DictReader(io.StringIO(inventory.csv_of(listings)))
     assert {record[key][0] for key in ("instance", "secret", "summary", "to_do")} == {"'"}
-    inventory_output.print_listings(listings, TextConsole(file=(out := io.StringIO())), NOW)
+    inventory.print_listings(listings, TextConsole(file=(out := io.StringIO())), NOW)
     assert "\x1b" not in out.getvalue()
     assert "[red]" in out.getvalue()
 
@@ -209,7 +209,7 @@ def test_list_keeps_a_long_next_step_at_120_columns():
     listings = [inventory.InstanceListing(name="production", state="Running", rows=(row,))]
     out = io.StringIO()
     console = Console(file=out, width=120, force_terminal=True, color_system=None)
-    inventory_output.print_listings(listings, console, NOW)
+    inventory.print_listings(listings, console, NOW)
     header, *lines = out.getvalue().split("\n\n")[0].splitlines()
     assert max(map(len, (header, *lines))) <= 120
     assert lines[0].startswith(row.secret)

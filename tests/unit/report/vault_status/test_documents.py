@@ -6,11 +6,11 @@ import json
 
 import pytest
 
+from bridge.model.cycle.memory import Outcome
 from bridge.report.vault_status.documents import (
     FieldChanges,
     FreedValue,
     Index,
-    Outcome,
     parse_status_document,
     stored_form,
 )

@@ -9,13 +9,13 @@ import pytest
 
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds, timestamp
-from bridge.report.vault_status.documents import Outcome, Version
-from bridge.report.vault_status.next_read import with_time_of_next_vault_read
+from bridge.report.vault_status.documents import Version, VersionOutcome
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
     WaitGoal,
     WaitResult,
     wait_verdicts,
+    with_time_of_next_vault_read,
 )
 from tests.support.builders import PATH, created, plan_of
 from tests.support.status_documents import build_status_documents
@@ -62,7 +62,7 @@ def test_an_unseen_version_is_unconfirmed(after, period, named):
     ],
 )
 def test_an_error_of_a_read_counts_only_after_the_next_one(version, reason, at_first):
-    outcome = Outcome(path=str(PATH), version=2, created=created(2), state="held")
+    outcome = VersionOutcome(path=str(PATH), version=2, created=created(2), state="held")
     held = {"reason": reason, "rollout": "held", "outcomes": (outcome,)}
     assert verdict_on(version, after=29, **held).result == at_first
     assert verdict_on(version, after=40, **held).result == WaitResult.HELD

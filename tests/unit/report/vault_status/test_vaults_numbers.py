@@ -15,8 +15,7 @@ from bridge.model.stored.replaced import ReplacedVersion, write_replaced_version
 from bridge.model.stored.requests import RotationRequest
 from bridge.model.versions.labels import REPLACES
 from bridge.report.vault_status.documents import Index, Version
-from bridge.report.vault_status.inventory import RUNNING, InstanceListing
-from bridge.report.vault_status.inventory_output import csv_of, print_listings
+from bridge.report.vault_status.inventory import RUNNING, InstanceListing, csv_of, print_listings
 from bridge.report.vault_status.pages import row_of
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, wait_verdicts
 from tests.support.builders import (
