@@ -28,6 +28,7 @@ from bridge.decide.versions.docker_names import report_taken_alias_names
 from bridge.decide.versions.pairs import holds_to_keep_pairs
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import services_with_untried_files
+from bridge.decide.versions.writes import Write, writes_between
 from bridge.model.advice.step import (
     Shell,
     Step,
@@ -491,9 +492,51 @@ def without_switches_that_break_pairs(
             for group in groups.values()
             for hold in _holds_in_group(group, result, services, holds_so_far, context.swarm)
         }
+        for hold in _holds_to_keep_writes_whole(result, services):
+            held.setdefault(hold.secret, Decision(holds=(hold,)))
         if not held:
             return result
         result |= held  # that may leave a half alone in another group
+
+
+def _holds_to_keep_writes_whole(
+    switches: Mapping[str, Decision], services: RolloutDecision
+) -> Iterator[Hold]:
+    """Hold a switch while a service's other field of the same write must keep its former alias.
+
+    A deploy would otherwise give that service a new user with the old password.
+    """
+    going = {name for name, decision in switches.items() if decision.chains}
+    for name in sorted(going):
+        if services.aliases[name].urgent:
+            continue
+        for rollout in services.users[name]:
+            writes = _writes_lacking_in_alias(name, rollout, services)
+            for other in sorted(rollout.bindings.keys() - going):
+                if writes and writes & _writes_lacking_in_alias(other, rollout, services):
+                    yield _hold_for_other_alias(name, other, switches, services)
+
+
+def _writes_lacking_in_alias(
+    name: str, rollout: ServiceRollout, services: RolloutDecision
+) -> set[Write]:
+    aliases, binding = services.aliases.get(name), rollout.bindings[name]
+    if not (aliases and aliases.held and binding.wanted):
+        return set()
+    return writes_between(aliases.held, binding.wanted, binding.target.all_versions)
+
+
+def _hold_for_other_alias(
+    name: str, other: str, switches: Mapping[str, Decision], services: RolloutDecision
+) -> Hold:
+    is_held = other in switches and not all(hold.waits for hold in switches[other].holds)
+    is_stuck = any(outlook_of(r, other) == RolloutOutlook.STUCK for r in services.users[other])
+    message = f"its alias is switched together with that of {other}, which the same write changed"
+    if not (is_held or is_stuck):
+        return Hold(secret=name, reason=Reason.ALIAS_SWITCHING, message=message, waits=True)
+    status = Shell(("vault-bridge", "status", other), only_shows=True)
+    steps = (Step(f"see what holds {other}", status),)
+    return Hold(secret=name, reason=Reason.ALIAS_OUTDATED, message=message, steps=steps)
 
 
 def _holds_in_group(
