@@ -10,6 +10,7 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_la
 from bridge.model.versions.labels import RETIRED
 from bridge.servers.label_writes import write_labels
 from tests.model.harness.operated import Operated, entry
+from tests.model.harness.proxy import Proxy
 from tests.support.fakes import POISON
 
 OLD, NEW, TYPO = ["u1", "p1"], ["u2", "p2"], ["u2", POISON]
@@ -155,3 +156,28 @@ def test_opposite_waves_do_not_make_two_services_wait_for_each_other():
     bench.rotate("db", user="u2", pw="p2")
     bench.settle()
     assert sorted(bench.values) == sorted(NEW * 2)
+
+
+@pytest.mark.parametrize("is_stuck", [False, True])
+def test_no_deploy_gets_one_field_while_another_service_has_yet_to_prove_the_other(is_stuck):
+    bench = Login()
+    bench.swarm.deploy("web", 1, "pause")
+    user, pw = bench.desired.secrets
+    pw = replace(pw, services=(*pw.services, Mapping("web", (FileFields(),))))
+    bench.configure(secrets=(user, pw))
+    bench.configure_rollout(waves=(("api",), ("web",)))
+    bench.settle()
+    if is_stuck:
+        bench.swarm.sick.add("web")
+    bench.patch("db", user="u2", pw="p2")
+    has_deployed = False
+    for _ in range(40):
+        bench.seconds_pass(1)
+        assert [bench.alias("user"), bench.alias("pw")] in (OLD, NEW)
+        assert bench.values[:2] in (OLD, NEW)
+        if bench.look().versions_of("default", "user")[0].good and not has_deployed:
+            bench.swarm.edit(bench.api, lambda spec: Proxy.name_aliases(bench, spec))
+            has_deployed = True
+    assert has_deployed
+    assert bench.alias("user") == ("u1" if is_stuck else "u2")
+    assert bench.condition("user").state == (State.HELD if is_stuck else State.SYNCED)
