@@ -31,7 +31,7 @@ from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.same_content import FreedFields
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
-from bridge.model.swarm.view import working_identities
+from bridge.model.swarm.view import SwarmView, working_identities
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, Source
 from bridge.model.versions.version_name import VersionName
