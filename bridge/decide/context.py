@@ -1,4 +1,9 @@
-"""The inputs of one decision, and the backoffs that they impose on actions."""
+"""The inputs from which each rule decides what the bridge does in one cycle.
+
+A ``Context`` has the configuration, the latest reads of Vault and of the swarm, what this process
+remembers, and the time. If an action has failed before, the memory has a *backoff* for it: a pause
+before the next try.
+"""
 
 from __future__ import annotations
 

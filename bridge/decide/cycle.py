@@ -1,6 +1,8 @@
-"""The entry point of ``decide``: one cycle's actions, holds and next wakeup.
+"""Decides what the bridge does in one cycle, from the configuration and reads of Vault and Swarm.
 
-Each step takes values and returns a value, without I/O. The plan is the sum of their results.
+The result is a *plan*. It has actions, such as creating `db_v2` or updating a service, and *holds*,
+which say why a change must wait. It also says when to decide again. Each step takes values and
+returns a value, without I/O, and the plan is the sum of their results.
 """
 
 from __future__ import annotations

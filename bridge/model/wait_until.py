@@ -1,4 +1,7 @@
-"""The values of `--wait`. They stand alone, since `--help` imports them."""
+"""How far a rotation must have come before a command with `--wait` returns.
+
+These values have a module of their own, so that `--help` need not import more.
+"""
 
 from enum import StrEnum
 

@@ -1,4 +1,9 @@
-"""Describe the work that an operator's command is still waiting for."""
+"""Describe the work that an operator's command with `--wait` is still waiting for.
+
+Say that an operator runs `rotate db --wait`. The command waits for the leading bridge to issue the
+new credential, then for the services to get it, and perhaps for Vault to revoke the old lease.
+After each read of the swarm, the functions here say which of these is left, and what delays it.
+"""
 
 from __future__ import annotations
 

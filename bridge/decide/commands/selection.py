@@ -1,4 +1,8 @@
-"""Narrow a plan to the secrets that ``sync NAME...`` waits for and reports on."""
+"""Narrow a cycle's plan to the secrets that ``sync NAME...`` waits for and reports on.
+
+A plan has the actions, the holds and the status of all secrets. But `sync db_password` should not
+fail because another secret is held. A name may also be that of a file or an alias of a secret.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,9 @@
-"""Decide for each leased credential whether to issue, renew or revoke it.
+"""Decide for each credential that Vault issues, such as a database user, what to do with it now.
 
-1. ``stage`` finds the life cycle stage of each generation.
+Each such credential is a *generation*: `db_v3` and `db_v4` are two users of one role, each with a
+lease of its own. This module calls the others in order:
+
+1. ``stage`` finds out whether each generation is still valid.
 2. ``usable`` selects those that services may use.
 3. ``due``, ``replacing`` and ``issue`` decide whether to issue a new one now, and which.
 4. ``renew`` keeps each generation valid while it is needed, and ``revoke`` retires it afterwards.

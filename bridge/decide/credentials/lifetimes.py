@@ -1,8 +1,8 @@
-"""Work out when a credential expires, even if Vault is down or its source is not configured.
+"""Work out when a credential that Vault has issued will stop working, even while Vault is down.
 
-Many engines do not show a maximum TTL in their roles. So ``stage`` takes a lease to be at its
-maximum if a renewal grants less than 90 % of its first TTL, or of the role's ``default_ttl`` if
-that is lower.
+A lease that is being renewed lasts until its maximum TTL, and any other until its present TTL is
+over. A static role's password lasts until Vault rotates it, and a certificate until its expiry. If
+Vault does not answer, its last answer counts. The alarms in ``deadlines.py`` rest on these times.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
-"""Renew leases and custody tokens, and report the next step of each generation.
+"""Renew the Vault leases of credentials, and say for `status` what happens next to each of them.
 
-A lease is renewed as long as anything may use its credential; ``revoke`` decides when nothing can.
+Each credential that Vault has issued is a *generation*. It ends with its lease, or with the token
+that owns the lease, the *custody token*. So both are renewed as long as anything may use the
+credential; ``revoke`` decides when nothing can.
 """
 
 from __future__ import annotations
@@ -84,9 +86,6 @@ _CREDENTIAL_NAMES = {
     InvalidatedBy.EXPIRY: "certificate",
 }
 
-DecisionAndConditions = tuple[Decision, tuple[LeaseCondition, ...]]
-"""The decision about one secret's generations, and their conditions, oldest first."""
-
 
 def plan_renewals_and_revocations(
     target: SecretTarget | None,
@@ -95,8 +94,10 @@ def plan_renewals_and_revocations(
     context: Context,
     *,
     frozen: bool,
-) -> DecisionAndConditions:
+) -> tuple[Decision, tuple[LeaseCondition, ...]]:
     """Plan the renewals and revocations of one secret's generations, and return each one's status.
+
+    The statuses are listed oldest first.
 
     Args:
         target: The secret; None if it is no longer configured. Its leases are then still renewed.

@@ -133,11 +133,7 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
     needed = _spellings_by_lower_name((*requested, *resolver.names_in_use()))
     kept = _spellings_by_lower_name(resolver.names_kept_without_service())
     of_entries = (resolver.entries | resolver.files | resolver.aliases) & listed.claims.keys()
-    holds = (
-        _tree_holds_published_by_leader(world.vault)
-        if world.vault.inferred
-        else _tree_holds(trees, listed, world.vault)
-    )
+    holds = _tree_holds(trees, listed, world.vault)
     secrets: list[DesiredSecret] = []
     watched: list[Source] = []
     for lower in sorted(
@@ -435,20 +431,15 @@ def _index_paths_by_secret_name(lists: tuple[tuple[Tree, tuple[str, ...]], ...])
     return _TreeListing(by_name, frozenset(odd), frozenset(always), counts)
 
 
-def _tree_holds_published_by_leader(vault: VaultView) -> dict[str, Hold]:
-    """Return the holds of trees and their paths, as the leader has published them.
-
-    A command that does not query Vault cannot work them out itself.
-    """
-    return {
-        name: Hold(secret=name, reason=why.reason, message=why.message)
-        for name, why in vault.unmet.items()
-        if why.reason != Reason.UNMAPPED
-    }
-
-
 def _tree_holds(trees: Sequence[Tree], listed: _TreeListing, vault: VaultView) -> dict[str, Hold]:
     """Return a hold for each tree that cannot be fully listed or is too large, by name pattern."""
+    if vault.inferred:
+        # A command that does not query Vault takes the holds that the leader has published.
+        return {
+            name: Hold(secret=name, reason=why.reason, message=why.message)
+            for name, why in vault.unmet.items()
+            if why.reason != Reason.UNMAPPED
+        }
     holds = (
         _hold_if_tree_is_unlistable_or_too_large(
             tree, vault.result_for(tree.folder), listed.counts[tree]

@@ -1,4 +1,9 @@
-"""Compute the memory that one cycle hands to the next in this process."""
+"""Compute what the bridge remembers from one cycle to the next, in this process only.
+
+Vault and the swarm store all that must outlast a restart. The memory adds what only watching shows:
+since when a task has stayed up, when a version was first seen, and which actions have failed and
+must wait before their next try.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Estimates how long the rollouts of a forecast take, by playing the scheduler's turns."""
+"""Estimates how long the service updates will take that the command `plan` lists.
+
+It plays them through in order: wave by wave, and at most ``max_in_flight`` at once. Each service's
+time follows from its replicas, its ``update_config`` and its health check.
+"""
 
 from __future__ import annotations
 

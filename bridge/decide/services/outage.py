@@ -1,4 +1,9 @@
-"""Says whether a service that is down gets another try of a version, as a repair."""
+"""Says whether a service that is down gets a version again that it has failed on, as a repair.
+
+Say that `api` failed on `db_v2` and was rolled back, but its tasks keep crashing on `db_v1` too.
+Perhaps the old password is already revoked. Another try of `db_v2` then stops no healthy task, and
+may bring the service back.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Says whether a restart may harm a service. The cycle and all commands ask ``restart_harms``."""
+"""Says whether the restart that a rotation causes may harm a service, so that it needs `approve`.
+
+A restart seals a Vault server. A database may read its password file only at its first set-up. And
+with `start-first`, the old and the new task may write to one volume at once. The cycle and all
+commands ask ``restart_harms``.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,11 @@
-"""Choose the version that each secret should have.
+"""Choose the version that each secret should have, and plan to create its Docker secret.
 
-1. ``target`` compares Vault's versions with the mirrored ones.
+Say that Vault has version 3 of `db`, and the swarm only `db_v2`. The result then has the action
+that creates `db_v3`, or a *hold* that says why it cannot. Updating the services is a later step.
+
+1. ``target.py`` compares Vault's versions with the mirrored ones.
 2. ``with_hold_until_second_read`` waits for a second read before it reports a secret as missing.
-3. ``credentials`` adds the usable generations of leased credentials, and those to issue.
+3. ``decide/credentials`` adds the usable credentials that Vault has issued, and those to issue.
 4. ``with_unparsed_secret_hold`` holds a secret whose newest version may be an unreadable Docker
    secret.
 """

@@ -134,22 +134,17 @@ def plan_deletion_labels(target: SecretTarget) -> Iterator[Annotate]:
             )
 
 
-def quarantine_lost_in_restore(target: SecretTarget, now: float) -> list[Annotate]:
-    """Return the writes that quarantine the versions which Vault lost when it was restored.
+def quarantine_lost_in_restore(target: SecretTarget, now: float) -> Iterator[Annotate]:
+    """Yield the writes that quarantine the versions which Vault lost when it was restored.
 
     Suppose that the swarm has v7, Vault is restored to v5, and somebody writes a new v6. Services
     must get v6, although v7 has the higher number. So v7 is quarantined once v6 is mirrored.
     """
-    lost_in_restore = target.lost_in_restore
-    if not lost_in_restore:
-        return []
-    why = f"Vault was restored to before it, and {target.secret.source} was written to since"
-    put = {
-        quarantine_label_name(): Quarantine(QuarantineCause.RESTORE, timestamp(now), why).write()
-    }
-    return [
-        Annotate.for_version(v, reason=Reason.SUPERSEDED, why=why, put=put) for v in lost_in_restore
-    ]
+    for version in target.lost_in_restore:
+        why = f"Vault was restored to before it, and {target.secret.source} was written to since"
+        mark = Quarantine(QuarantineCause.RESTORE, timestamp(now), why)
+        put = {quarantine_label_name(): mark.write()}
+        yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
 
 
 def quarantine_failing_generation(target: SecretTarget, now: float) -> Iterator[Annotate]:

@@ -1,7 +1,10 @@
-"""Carry out or refuse operators' requests.
+"""Carry out or refuse the requests that operators' commands have stored in the swarm.
 
-Rollback, retry and resume only set or drop marks; the usual rules decide what follows from those. A
-refused request stays stored, with the reason.
+Say that an operator runs `rollback db` while services have `db_v2`. The command only stores that
+request in a Docker config. In its next cycle the leading bridge sets `db_v2` aside with a label,
+and removes the request. The usual rules then move the services back to `db_v1`.
+
+`retry` and `resume` likewise only drop labels. A refused request stays stored, with the reason.
 """
 
 from __future__ import annotations
@@ -284,7 +287,18 @@ def _plan_rollback(
     if deletion == Deletion.DELETED and not request.deletion:
         return f"version {request.to} is deleted in Vault"
     why = rollback_reason(request)
-    notes = list(_allow_withheld_version(target, rollback_target, request))
+    notes: list[Annotate] = []
+    if withheld := target.why_withheld(rollback_target):
+        # The bridge by itself gives such a version to no service, but an operator may (I15).
+        notes.append(
+            Annotate.for_version(
+                rollback_target,
+                reason=Reason.SUPERSEDED,
+                why=f"an operator chose it, although {withheld}",
+                put={ALLOWED: request.deletion} if request.deletion else {},
+                drop=frozenset({UNUSED, RETIRED}),
+            )
+        )
     notes += _store_rollback_request_on_version(rollback_target, request, target)
     notes += [
         _quarantine_action(version, why, request, context.now)
@@ -319,24 +333,6 @@ def _store_rollback_request_on_version(
         why = f"what was written to Vault by {rollback.written_until} stays out"
         put = {ROLLBACK: rollback.write()}
         yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
-
-
-def _allow_withheld_version(
-    target: SecretTarget, version: SecretVersion, request: OperatorRequest
-) -> Iterator[Annotate]:
-    """Yield the label write that lets services get a withheld version which `rollback` has named.
-
-    The bridge by itself gives such a version to no service, but an operator may override that
-    (I15).
-    """
-    if withheld := target.why_withheld(version):
-        yield Annotate.for_version(
-            version,
-            reason=Reason.SUPERSEDED,
-            why=f"an operator chose it, although {withheld}",
-            put={ALLOWED: request.deletion} if request.deletion else {},
-            drop=frozenset({UNUSED, RETIRED}),
-        )
 
 
 _TRANSIENT = UNREACHABLE | {Reason.TRYING_AGAIN}

@@ -1,7 +1,9 @@
-"""Remove the versions that nothing can need any more.
+"""Remove the Docker secrets of old versions, such as `db_v1`, once nothing can need them any more.
 
-The engine refuses to remove a secret that a Spec refers to, and nothing else: a PreviousSpec or a
-running task does not stop it (moby/swarmkit#2509), and ``docker service rollback`` then fails.
+The engine refuses to remove a secret that a service's spec refers to, and nothing else: a previous
+spec or a running task does not stop it (moby/swarmkit#2509), and ``docker service rollback`` then
+fails. So ``plan_pruning`` checks those itself, and also keeps the versions that ``retain`` asks
+for.
 """
 
 from __future__ import annotations

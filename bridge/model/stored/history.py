@@ -1,6 +1,8 @@
-"""The history of a secret version, derived from its labels, for reports about the past.
+"""Reads from a version's labels what has happened to it, for `status`, the page and progress lines.
 
-A service's current state is its ``RolloutStatus``.
+The labels of `db_v2` say when each service got it, whether one failed on it, and when it went out
+of use. This module turns them into times and sentences. The present state of a service is its
+``RolloutStatus`` instead.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Keeps the state config below Swarm's limit of 1.5 MiB for one write, with room for a pause."""
+"""Keeps the state config below Swarm's limit of 1.5 MiB for one write, with room for a pause.
+
+The state config is the Docker config whose labels hold pauses, approvals and operators' requests.
+When it fills up, less important labels are refused or dropped, so that `pause` always works.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""Every Engine API call that the bridge makes.
+"""Every call of the Docker Engine API that the bridge makes.
 
-The client builds its requests from this list, and the guard its routes.
+The bridge's client builds its requests from this list. The guard, the proxy between the bridge and
+the engine, lets only these calls through.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The timings of a service's health check, such as how long it needs to stop a failing task."""
+"""Computes from a service's ``Healthcheck`` how long the engine may need to stop a broken task.
+
+A task with a wrong password may look healthy until enough probes have failed. The bridge must watch
+it for that long before it trusts the new value.
+"""
 
 from __future__ import annotations
 

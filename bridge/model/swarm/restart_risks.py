@@ -1,4 +1,7 @@
-"""Reads from a service's spec what a restart could destroy. All of it is a guess.
+"""Guesses from a service's spec whether a restart could destroy something.
+
+The signs are that it seems to be a Vault server or a database, or that `start-first` would put two
+tasks on one volume. ``decide/services/restart_harm.py`` holds the rotation of such a service.
 
 The guard hides the mounts, command and variables that the guess rests on, and shows its result.
 """

@@ -1,6 +1,7 @@
 """Advice for adopting a Docker secret that a stack file defines with ``file:``.
 
-Each deploy of that stack file replaces all labels of the Docker secret, and fails if the content
+To *adopt* a hand-made Docker secret, the bridge labels it as a version of one of its secrets. But
+each deploy of such a stack file replaces all labels of the Docker secret, and fails if the content
 differs.
 """
 

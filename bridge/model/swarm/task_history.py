@@ -1,6 +1,8 @@
 """Groups a service's past and present tasks by slot, and says how each of them has ended.
 
-``health.py`` concludes from these outcomes whether the service is failing.
+A *slot* is one replica, or one node of a global service. When its task ends, Swarm starts the next
+one in the same slot, and lists the last few. ``health.py`` concludes from their outcomes whether
+the service is failing.
 """
 
 from __future__ import annotations

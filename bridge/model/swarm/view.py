@@ -1,6 +1,8 @@
-"""The result of one read of the swarm, with indexes over it.
+"""The result of one read of the swarm: its services, tasks, nodes and Docker secrets.
 
-The view is immutable, so each index is built on first use and cached.
+``SwarmView`` also has the bridge's stored pauses and requests, and answers the questions that rules
+ask about the whole swarm, such as which services and tasks still use `db_v1`. The view is
+immutable, so each index is built on first use and cached.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The metadata that Vault reports about one source or credential. ``Source`` interprets it."""
+"""The answers of Vault that the bridge decides from. None of them has a secret's value.
+
+They are the metadata of a KV path, the TTLs of a role, the issuer of certificates, the remaining
+lifetime of a lease or token, and the error if a read has failed. ``Source`` interprets them.
+"""
 
 from __future__ import annotations
 
