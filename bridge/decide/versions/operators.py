@@ -166,15 +166,7 @@ def _evaluate_request(
         case RequestCommand.RETRY:
             return _plan_retry(target, request, context.swarm)
         case RequestCommand.RESUME:
-            why = "an operator has undone the rollback to it"
-            undone = tuple(
-                Annotate.for_version(
-                    version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ROLLBACK})
-                )
-                for version in target.versions
-                if version.rollback
-            )
-            return undone + _lift_quarantine_actions(target, "an operator asked for it", request)
+            return _plan_resume(target, request)
         case RequestCommand.ROTATE:
             return _plan_rotate(target, request)
         case RequestCommand.RESYNC:
@@ -333,6 +325,16 @@ def _store_rollback_request_on_version(
         why = f"what was written to Vault by {rollback.written_until} stays out"
         put = {ROLLBACK: rollback.write()}
         yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+
+
+def _plan_resume(target: SecretTarget, request: OperatorRequest) -> tuple[Annotate, ...]:
+    why = "an operator has undone the rollback to it"
+    undone = tuple(
+        Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({ROLLBACK}))
+        for version in target.versions
+        if version.rollback
+    )
+    return undone + _lift_quarantine_actions(target, "an operator asked for it", request)
 
 
 _TRANSIENT = UNREACHABLE | {Reason.TRYING_AGAIN}
