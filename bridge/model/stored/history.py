@@ -103,23 +103,6 @@ class QuarantineOrBlock:
 
 
 @dataclass(frozen=True, slots=True)
-class RolloutDescription:
-    """A description of an open rollout of one secret to one service.
-
-    Attributes:
-        text: The old and new Docker secrets, as a plan names them.
-        previous_update: When the service's preceding update started, by the engine's clock.
-        failed: Whether this is the rollback after a failure. ``text`` then describes the move that
-            failed.
-    """
-
-    text: str
-    started: float
-    previous_update: float
-    failed: bool
-
-
-@dataclass(frozen=True, slots=True)
 class VersionHistory:
     """The history of one version. Times are seconds since the epoch, or None if unknown."""
 
@@ -197,27 +180,6 @@ class VersionHistory:
     def changed_at(self) -> float:
         """When the version was last mirrored, marked good or quarantined."""
         return max(self.version.created, parse_seconds(self.version.good), self.quarantined_at or 0)
-
-    def describe_rollout(
-        self, service_id: str, versions: Iterable[SecretVersion]
-    ) -> RolloutDescription:
-        """Describe the version's open rollout to a service, given all versions of the secret."""
-        record, name = self.version.records[service_id], self.version.docker_name
-        before = dict.fromkeys(str(reference["SecretName"]) for reference in record.before)
-        newer = (v for v in versions if v.order > self.version.order)
-        quarantined = [
-            (v.docker_name, quarantine)
-            for v in newer
-            if (quarantine := v.quarantine_for(service_id))
-        ]
-        text, failed = name if record.is_rollback else f"add {name}", False
-        if before:
-            text = f"{', '.join(before)} -> {name}"
-        elif record.is_rollback and quarantined:  # the latest quarantine is why it rolls back
-            other, quarantine = max(quarantined, key=lambda pair: parse_seconds(pair[1].at))
-            failed = quarantine.by != QuarantineCause.OPERATOR
-            text = f"{name} -> {other}" if failed else f"{other} -> {name}"
-        return RolloutDescription(text, parse_seconds(record.at), record.started, failed)
 
     def lifetime(self, newer: Iterable[SecretVersion], *, in_use: bool) -> TimeSpan:
         """Return the period in which this version's value was valid or in use.

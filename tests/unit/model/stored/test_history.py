@@ -17,7 +17,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import BLOCKED, GOOD, ROLL
 from bridge.report.page.rotations import rotations_of
-from tests.support.builders import NOW, reference, secret_of
+from tests.support.builders import NOW, secret_of
 
 START, END = timestamp(NOW - 60), timestamp(NOW)
 
@@ -84,26 +84,6 @@ def test_setbacks_are_quarantines_and_then_blocks():
 def test_the_overlap_runs_from_the_first_rollout_until_the_version_is_good(labels, expected):
     newest, _ = rotations_of((history(2, labels).version, history(1, {}).version), {})
     assert newest.both == expected
-
-
-@pytest.mark.parametrize(
-    ("record", "by", "expected"),
-    [
-        ({}, QuarantineCause.FAILURE, ("add db_v2", False)),
-        (
-            {"before": (reference("db_v1").write(),)},
-            QuarantineCause.FAILURE,
-            ("db_v1 -> db_v2", False),
-        ),
-        ({"is_rollback": True}, QuarantineCause.FAILURE, ("db_v2 -> db_v3", True)),
-        ({"is_rollback": True}, QuarantineCause.OPERATOR, ("db_v3 -> db_v2", False)),
-    ],
-)
-def test_a_move_has_failed_only_if_it_rolls_back_from_a_failure(record, by, expected):
-    move = history(2, rollout("a", **record)).describe_rollout(
-        "a", [history(3, quarantine("a", by)).version]
-    )
-    assert (move.text, move.failed) == expected
 
 
 @pytest.mark.parametrize(
