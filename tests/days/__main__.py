@@ -65,6 +65,7 @@ def main(arguments=None):
         "--one-at-a-time", action="store_true", help="max_in_flight: 1, without start_with_one"
     )
     parser.add_argument("--crowds", action="store_true", help="draw rows with seven services")
+    parser.add_argument("--together", action="store_true", help="draw rows with a pair or a burst")
     parser.add_argument("--save", type=Path, metavar="FILE", help="write each row's outcome")
     parser.add_argument("--compare", type=saved_run, nargs=2, metavar=("BEFORE", "AFTER"))
     options = parser.parse_args(arguments)
@@ -78,7 +79,8 @@ def main(arguments=None):
             options.save.touch()  # a wrong path must not show only after the run
     except (ValueError, OSError) as error:
         parser.error(str(error))
-    rows = named or list(islice(drawn(options.seed, crowds=options.crowds), options.count))
+    random_rows = drawn(options.seed, crowds=options.crowds, together=options.together)
+    rows = named or list(islice(random_rows, options.count))
     shows_timelines = len(rows) == len(options.rows)
     outcomes = play_all(
         rows,

@@ -14,7 +14,7 @@ from tests.days.rows import OUTAGES, UPDATES
 OPERATOR = inf
 """The price of a case that lasts until somebody acts. `status` must then not exit with 0."""
 
-BINDS_EVERY_ROW = frozenset(("truth", "an alarm", "advice"))
+BINDS_EVERY_ROW = frozenset(("truth", "a pair", "an alarm", "advice"))
 
 
 class Accepted(NamedTuple):
@@ -82,7 +82,7 @@ def _a_restart_has_left_one_task(record):
 
 def _others_restart_doomed_tasks(record):
     row = record.row
-    return row.faults > 0 and (record.writes or row.neighbour.startswith("second-key"))
+    return row.faults > 0 and (record.writes or row.has_second_secret)
 
 
 def _deploys_cut_two_secrets_short(record):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from dataclasses import replace
 from functools import partial
+from math import inf
 
 from bridge.errors import Exit
 from bridge.model.advice.step import Command, Setting, Shell
@@ -14,9 +15,9 @@ from bridge.model.reasons import State
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
 from tests.days.record import Record, Second, Task, Update
-from tests.days.rows import OUTAGES
+from tests.days.rows import BURST, LATE_KEY, OUTAGES
 from tests.days.shown import Sidecar
-from tests.days.stack import SLOW_NEIGHBOUR, SLOW_TASKS, Stack
+from tests.days.stack import HALVES, SLOW_NEIGHBOUR, SLOW_TASKS, Stack, text_of
 from tests.support.fakes import Clock, FakeSwarm
 from tests.support.fakes.cluster import BROKEN_IMAGE, PULL
 
@@ -81,7 +82,7 @@ class Day:
         self.locked_out = set()
         self._is_corrected = False
         self._disturbed_until = 0
-        self._unseen = set()
+        self._unseen = []
         self._waits = {}
         self._waited = None
         self._down_for = Counter()
@@ -99,9 +100,9 @@ class Day:
         self._leases.set_role("db", 86400.0, 30 * 86400.0)
         self._leases.passwords = [f"db{number}" for number in range(200, 0, -1)]
         plain = FakeSwarm(Clock(), nodes=3)
+        bridge.store({name: f"{name}1" for name in names})
         for name in names:
-            bridge.vault.write(name, f"{name}1")
-            plain.create_secret(f"{name}1", Concealed(f"{name}1".encode()), {})
+            plain.create_secret(f"{name}1", Concealed(text_of(f"{name}1").encode()), {})
         bridge.seconds_pass(6)
         suffix = "_v1" if self.row.secret == "no-alias" else ""
         in_file = {name: name + suffix for name in names}
@@ -145,6 +146,10 @@ class Day:
     def _plan_rotation(self):
         row = self.row
         self._plan(0, "db is rotated", partial(self._rotate, "db", row.value == "revoked"))
+        for at in BURST[1:] if row.has_burst else ():
+            self._plan(at, "db is written again", partial(self._rotate, "db", False))
+        if row.has_pair:
+            self._plan_renewal()
         if row.neighbour.startswith("second-key"):
             revokes = row.neighbour.endswith("revoked")
             self._plan(40, "key is rotated", partial(self._rotate, "key", revokes))
@@ -155,18 +160,32 @@ class Day:
             self._plan(-30, "other is rotated", partial(self._rotate, "other", False))
             self._disturbed_until = SLOW_TASKS * SLOW_NEIGHBOUR.time_to_start
 
+    def _plan_renewal(self):
+        if self.row.pair == "late-key":
+            self._plan(0, "the certificate is renewed", partial(self._renew, "crt"))
+            self._plan(LATE_KEY, "its key follows", partial(self._renew, "pem"))
+        else:
+            self._plan(0, "the pair is renewed", partial(self._renew, *HALVES))
+        self._unseen.append({name: f"{name}2" for name in HALVES})
+
+    def _renew(self, *names):
+        self.bridge.write_together({name: f"{name}2" for name in names})
+        self._waits |= dict.fromkeys(names)
+
     def _rotate(self, name, revokes):
+        value = self.row.values_of(name, self.at)[-1]
         if name == "db" and self.row.is_leased:
             self._operator.rotate("db", "", at_once=self.row.secret == "leak", first=False)
             if revokes:
                 self._leases.revoke_as_admin(next(iter(self._leases.history)))
         else:
-            self.bridge.write(name, f"{name}2")
+            self.bridge.write(name, value)
         if revokes:
             self.revoked.add(f"{name}1")
         self._waits[name] = None
-        if (name, self.row.value) != ("db", "wrong"):
-            self._unseen.add(name)
+        is_last = value == self.row.values_of(name, inf)[-1]
+        if is_last and not self.row.is_wrong(value):
+            self._unseen.append({name: value})
 
     def _plan_event(self):
         row, event = self.row, self.row.event
@@ -319,10 +338,10 @@ class Day:
 
     def _rotate_twin(self):
         mirrored = {raw["Spec"]["Name"] for raw in self.stack.swarm.stored_secrets().values()}
-        for name in sorted(self._unseen):
-            if f"{name}_v2" in mirrored:
-                self._unseen.remove(name)
-                self.twin.rotate_by_hand(name, f"{name}2")
+        for values in sorted(self._unseen, key=list):
+            if all(value.replace(name, f"{name}_v") in mirrored for name, value in values.items()):
+                self._unseen.remove(values)
+                self.twin.rotate_by_hand(values)
 
     # --- the record ------------------------------------------------------------------------------
 
@@ -359,6 +378,8 @@ class Day:
 
     def _read_outputs(self):
         self.record.exit_codes.append((self.at, exit_code(self.bridge.plan)))
+        if self.row.has_pair:
+            self.record.aliases.append((self.at, self.stack.values_in_aliases()))
         conditions = self.bridge.plan.conditions
         for each in conditions:
             self._note_change(f"status of {each.name}", f"{each.reason}: {each.message}")

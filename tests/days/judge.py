@@ -1,4 +1,4 @@
-"""The six promises. They are judged from a day's record, without any of the bridge's code."""
+"""The promises. They are judged from a day's record, without any of the bridge's code."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from functools import partial
 from itertools import groupby
 from math import inf
 from typing import NamedTuple
+
+from tests.days.rows import UPDATES, is_split
 
 
 class Breach(NamedTuple):
@@ -22,7 +24,9 @@ def breaches(record):
         truth,
         true_status,
         no_return,
+        whole_pairs,
         no_harm,
+        a_harmless_burst,
         one_try,
         no_needless_rollback,
         an_end,
@@ -40,11 +44,12 @@ def truth(record):
             continue
         tasks = [task for name in record.seconds for task in record.second(name, at).tasks]
         has_correction = any("corrected" in value for task in tasks for value in task.values)
-        if (secret, record.row.value) == ("db", "wrong") and not has_correction:
+        *former, latest = record.row.values_of(secret, at)
+        if record.row.is_wrong(latest) and not has_correction:
             yield Breach("truth", f"at {at}, `wait` confirms a wrong value")
             return
-        if any(f"{secret}1" in task.values for task in tasks):
-            yield Breach("truth", f"at {at}, `wait` calls {secret}1 unused, and a task has it")
+        if used := [value for value in former if any(value in task.values for task in tasks)]:
+            yield Breach("truth", f"at {at}, `wait` calls {used[0]} unused, and a task has it")
             return
 
 
@@ -65,6 +70,33 @@ def no_return(record):
             yield Breach("truth", f"at {update.at}, {update.service} returns to the leaked value")
 
 
+def whole_pairs(record):
+    """I18. People deploy only the aliases or what a service has, so no task has a split pair."""
+    holders = [
+        (update.at, f"an update of {update.service}", update.after) for update in record.updates
+    ]
+    holders += [(at, "the set of aliases", values) for at, values in record.aliases]
+    for name, seconds in record.seconds.items():
+        holders += [(s.at, f"a task of {name}", task.values) for s in seconds for task in s.tasks]
+    for at, holder, values in sorted(holders):
+        if is_split(values):
+            yield Breach("a pair", f"at {at}, {holder} has {'+'.join(values)}")
+            return
+
+
+def a_harmless_burst(record):
+    """Find an outage of a service that no single wrong value could take down."""
+    row = record.row
+    starts_first = UPDATES[row.update].get("Order") == "start-first"
+    check_is_true = row.check != "no-check" and row.without_login in ("crashes", "unhealthy")
+    is_undisturbed = row.event in ("calm", "new-leader", "sealed") and not record.writes
+    is_revoked = row.value == "revoked" or row.neighbour == "second-key-revoked"
+    if row.has_burst and starts_first and check_is_true and is_undisturbed and not is_revoked:
+        for name in _healthy_services(record):
+            if down := [second.at for second in record.seconds[name] if not second.works]:
+                yield Breach("a burst", f"from {down[0]}, no task of {name} works", len(down))
+
+
 def no_harm(record):
     row = record.row
     allowed = 120 + row.time_to_fail + row.time_to_start
@@ -78,7 +110,7 @@ def no_harm(record):
 
 def one_try(record):
     row = record.row
-    is_alone = row.event == "calm" and not row.neighbour.startswith("second-key")
+    is_alone = row.event == "calm" and not row.has_second_secret
     if row.value != "wrong" or not is_alone or record.writes:
         return
     updates = (update for update in record.updates if update.at <= record.deadline)
@@ -93,7 +125,8 @@ def no_needless_rollback(record):
     row = record.row
     restarts = (row.event, row.begins, row.neighbour) == ("away-15s", "after-100s", "alone")
     swarm_copes = row.update != "monitor-180s" and row.restart == "restarts"
-    if restarts and swarm_copes and row.value != "wrong":
+    is_one_update = not (row.has_pair or row.has_burst)
+    if restarts and swarm_copes and is_one_update and row.value != "wrong":
         for update in record.updates:
             if "db1" in update.after:
                 yield Breach("rollback", f"at {update.at}, a restart of the database undoes db2")

@@ -63,6 +63,7 @@ class Record:
     Attributes:
         failures: The second, the service and the values of each task that ended by itself.
         writes: The seconds in which people wrote services.
+        aliases: The second and the values of the pair's aliases, after each of the bridge's cycles.
         waits: The second, the secret and the exit code of each `wait --until unused`.
         synced: The second and the secret, whenever the bridge reported one as `Synced`.
         exit_codes: The second and the exit code that the leader's own report stands for.
@@ -80,6 +81,7 @@ class Record:
     updates: list[Update] = field(default_factory=list)
     failures: list[tuple[int, str, tuple[str, ...]]] = field(default_factory=list)
     writes: list[int] = field(default_factory=list)
+    aliases: list[tuple[int, tuple[str, ...]]] = field(default_factory=list)
     waits: list[tuple[int, str, int]] = field(default_factory=list)
     synced: list[tuple[int, str]] = field(default_factory=list)
     exit_codes: list[tuple[int, int]] = field(default_factory=list)

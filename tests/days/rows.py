@@ -27,6 +27,10 @@ DOCKERS_DEFAULT_CHECK = (30, 30, 3)
 SLOW_START, START_PERIOD = 140, 180
 CONNECTIONS = {"no-pool": 0, "pool": inf, "pool-12m": 720}
 OUTAGES = {"away-15s": 15, "away-2m": 120, "away-9m": 540, "away-20m": 1200}
+BURST = (0, 4, 8)
+"""The seconds of a burst's writes. With ``typos``, all but the last are wrong."""
+
+LATE_KEY = 60
 
 DIMENSIONS = {
     "tasks": tuple(TASKS),
@@ -44,8 +48,17 @@ DIMENSIONS = {
     ),
     "begins": ("before", "during", "after-10s", "after-100s"),
     "operator": ("waits", "forces", "redeploys"),
+    "pair": ("no-pair", "pair", "two-paths", "late-key"),
+    "writes": ("one-write", "burst", "typos"),
 }
 """Each value has a word of its own. A row's name leaves out the first of each dimension."""
+
+TOGETHER = ("pair", "writes")
+"""Dimensions that are drawn only on request, so that a seed's other rows stay comparable.
+
+A certificate and its key are renewed with ``db``: by one write, in two paths at once, or with the
+key a minute late.
+"""
 
 CROWDS = ("many", "tolerant")
 """Neighbours that are drawn only on request, since a row costs thrice as much: seven services share
@@ -69,6 +82,8 @@ class Row:
     event: str
     begins: str
     operator: str
+    pair: str = "no-pair"
+    writes: str = "one-write"
 
     @classmethod
     def named(cls, name):
@@ -88,7 +103,23 @@ class Row:
             return False
         if self.neighbour == "tolerant" and self.value != "wrong":
             return False
+        if self.has_burst and self.is_leased:
+            return False
+        if (self.writes, self.value) == ("typos", "wrong"):
+            return False  # that is a wrong burst
         return (self.tasks, self.event) != ("global", "scaling")
+
+    @property
+    def has_pair(self):
+        return self.pair != "no-pair"
+
+    @property
+    def has_burst(self):
+        return self.writes != "one-write"
+
+    @property
+    def has_second_secret(self):
+        return self.has_pair or self.neighbour.startswith("second-key")
 
     @property
     def is_leased(self):
@@ -100,6 +131,7 @@ class Row:
         return sum(
             (
                 self.value != "good",
+                self.writes == "typos",
                 self.neighbour in ("broken", "second-key-revoked"),
                 self.event in (*OUTAGES, "bad-release", "kill", "reboot"),
                 # Under `on-failure`, Swarm replaces no task that has exited with 0.
@@ -108,7 +140,15 @@ class Row:
         )
 
     def is_wrong(self, value):
+        if self.writes == "typos":
+            return value in self.values_of("db", BURST[-1])[1:-1]
         return self.value == "wrong" and value.startswith("db") and value != "db1"
+
+    def values_of(self, secret, at):
+        """Return the first value of a secret, and those of its rotation up to a second."""
+        is_burst = secret == "db" and self.has_burst
+        count = sum(second <= at for second in BURST) if is_burst else 1
+        return [f"{secret}{number}" for number in range(1, count + 2)]
 
     @property
     def count(self):
@@ -141,23 +181,38 @@ class Row:
         return self.proof + (START_PERIOD if self.check == "slow-start" else self.time_to_start)
 
 
-def drawn(seed, *, crowds=False):
-    """Yield random rows, without an end."""
+def is_split(values):
+    """Return whether some values include a certificate and the key of another."""
+    return {"crt1", "pem2"} <= set(values) or {"crt2", "pem1"} <= set(values)
+
+
+def drawn(seed, *, crowds=False, together=False):
+    """Yield random rows, without an end. With ``together``, each has a pair or a burst."""
     chance = random.Random(seed)
     dimensions = DIMENSIONS | {"neighbour": CROWDS} if crowds else DIMENSIONS
+    if not together:
+        dimensions = {name: values for name, values in dimensions.items() if name not in TOGETHER}
     while True:
         row = Row(**{name: chance.choice(values) for name, values in dimensions.items()})
-        if row.can_exist:
+        if row.can_exist and together == (row.has_pair or row.has_burst):
             yield row
 
 
 def pairs_in(row):
-    return set(combinations(vars(row).values(), 2))
+    values = (
+        v for name, v in vars(row).items() if name not in TOGETHER or v != DIMENSIONS[name][0]
+    )
+    return set(combinations(values, 2))
 
 
 def covering_all_pairs():
     """Return few rows among which each value meets each value of every other dimension."""
-    candidates = {row: pairs_in(row) for row in islice(drawn(0), 2000)}
+    rows = _covering(drawn(0), set())
+    return rows + _covering(drawn(0, together=True), set().union(*map(pairs_in, rows)))
+
+
+def _covering(drawn_rows, known):
+    candidates = {row: pairs_in(row) - known for row in islice(drawn_rows, 2000)}
     rows = []
     while any(candidates.values()):
         rows.append(max(candidates, key=lambda row: len(candidates[row])))

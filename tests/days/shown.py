@@ -28,7 +28,7 @@ from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
-from tests.days.stack import secrets_by_service
+from tests.days.stack import HALVES, secrets_by_service, text_of
 from tests.model.harness.bench import Bench
 from tests.model.harness.process import SETTINGS
 from tests.model.harness.status import Status
@@ -85,10 +85,24 @@ class Sidecar(Bench):
         ):
             return super().process(name)
 
-    def write(self, path, value):
-        """Write a value and start `wait`, which has the bridge read the path."""
-        self.vault.write(path, value)
-        self.process().trigger(f"kv/{path}", value)
+    def store(self, values):
+        """Write the values of some secrets, by one write to each path; return the paths."""
+        fields_by_path = {}
+        for name, value in values.items():
+            entry = self.entries()[name]
+            path = name if entry.leased else entry.source.path
+            fields_by_path.setdefault(path, {})[entry.content.field] = text_of(value)
+        for path, fields in fields_by_path.items():
+            self.vault.put(path, fields)
+        return list(fields_by_path)
+
+    def write(self, name, value):
+        self.write_together({name: value})
+
+    def write_together(self, values):
+        """Write values and start `wait`, which has the bridge read their paths."""
+        for path in self.store(values):
+            self.process().trigger(f"kv/{path}", "+".join((path, *values.values())))
         self._has_written = True
 
     def retry(self, names):
@@ -154,19 +168,21 @@ class Sidecar(Bench):
         if self.entries()[name].leased:
             newest = max(2, len(self.vault.leases.history))
             return WaitGoal(f"db/creds/{name}", Version(newest, ""), None, until_unused=True)
-        number = self.vault.current(name)
-        created = self.vault.documents[name]["versions"][str(number)]["created_time"]
+        path = self.entries()[name].source.path
+        number = self.vault.current(path)
+        created = self.vault.documents[path]["versions"][str(number)]["created_time"]
         version = Version(number, created)
-        return WaitGoal(f"kv/{name}", version, version, until_unused=True)
+        return WaitGoal(f"kv/{path}", version, version, until_unused=True)
 
 
 def _entry(row, name, services):
-    source = {"source": KvPath("", "kv", name)}
+    shares_a_path = name in HALVES and row.pair == "pair"
+    source = {"source": KvPath("", "kv", "tls" if shares_a_path else name)}
     if name == "db" and row.is_leased:
         source = {"source": DatabaseRole("", "db", name), "lease": LeaseRules()}
     return DesiredSecret(
         name=name,
-        content=Content(format=Format.RAW, field="password"),
+        content=Content(format=Format.RAW, field=name if name in HALVES else "password"),
         services=tuple(Mapping(service, (FileFields(name),)) for service in services),
         aliases=() if row.secret == "no-alias" else (("", name),),
         **source,

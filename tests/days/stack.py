@@ -16,10 +16,12 @@ from tests.days.rows import (
     START_PERIOD,
     UPDATES,
     Row,
+    is_split,
 )
 from tests.support.fakes.application import Application, WithoutLogin
 from tests.support.fakes.cluster import BROKEN_IMAGE, LARGE_IMAGE
 from tests.support.fakes.store import count_of, forced, references, secrets_of, with_count
+from tests.support.pem import NEW, OLD
 
 NANO = 10**9
 SWARM_DEFAULTS = {
@@ -30,8 +32,33 @@ SWARM_DEFAULTS = {
 }
 SLOW_NEIGHBOUR, SLOW_TASKS = Row.named("slow-start,pool"), 5
 
+HALVES = ("crt", "pem")
+"""The secrets that hold a certificate and its private key."""
+
+_TEXTS = {"crt1": OLD.cert, "pem1": OLD.key, "crt2": NEW.cert, "pem2": NEW.key}
+_VALUES = {text: value for value, text in _TEXTS.items()}
+
+
+def text_of(value):
+    """Return the content of a value's file. That of a password is its name."""
+    return _TEXTS.get(value, value)
+
+
+def value_of(text):
+    return _VALUES.get(text, text)
+
 
 def secrets_by_service(row):
+    """With a pair, ``api`` has both halves, and ``web`` only the certificate."""
+    services = _passwords_by_service(row)
+    if row.has_pair:
+        services["api"] += HALVES
+        if "web" in services:
+            services["web"].append("crt")
+    return services
+
+
+def _passwords_by_service(row):
     if row.neighbour in CROWDS:
         return {name: ["db"] for name in ("api", *(f"web{number}" for number in range(1, 7)))}
     return {
@@ -60,7 +87,7 @@ class Stack:
         for name in self.targets:
             own = self.row_of(name)
             swarm.applications[name] = Application(
-                logs_in=partial(logs_in, name),
+                logs_in=partial(_starts_and_logs_in, logs_in, name),
                 without_login=WithoutLogin(own.without_login),
                 start=SLOW_START if own.check == "slow-start" else 2,
                 connections=0 if name == "broken" else CONNECTIONS[own.connections],
@@ -160,17 +187,19 @@ class Stack:
     def bring_node(self):
         self.swarm.node_up(self._lost)
 
-    def rotate_by_hand(self, target, value):
-        self.swarm.create_secret(value, Concealed(value.encode()), {})
-        self.names[target] = value
+    def rotate_by_hand(self, values):
+        """Give each service its share of some values, by their targets, in one update."""
+        for value in values.values():
+            self.swarm.create_secret(value, Concealed(text_of(value).encode()), {})
+        self.names.update(values)
 
         def change(spec):
             for reference in references(spec):
-                if reference["File"]["Name"] == target:
-                    reference.update(self._reference(target))
+                if reference["File"]["Name"] in values:
+                    reference.update(self._reference(reference["File"]["Name"]))
 
         for name, targets in self.targets.items():
-            if target in targets:
+            if values.keys() & targets:
                 self.swarm.edit(self.ids[name], change)
 
     # --- what they see ---------------------------------------------------------------------------
@@ -182,5 +211,14 @@ class Stack:
         values = []
         for reference in secrets_of(template):
             with suppress(KeyError):  # the Docker secret is gone, and no node has it
-                values.append(self.swarm.value(reference["SecretID"]))
+                values.append(value_of(self.swarm.value(reference["SecretID"])))
         return tuple(values)
+
+    def values_in_aliases(self):
+        names = {raw["Spec"]["Name"]: key for key, raw in self.swarm.stored_secrets().items()}
+        return tuple(value_of(self.swarm.value(names[name])) for name in HALVES if name in names)
+
+
+def _starts_and_logs_in(logs_in, service, texts):
+    values = set(map(value_of, texts))
+    return not is_split(values) and logs_in(service, values)

@@ -21,7 +21,8 @@ def test_a_row_keeps_the_promises(name):
 
 def test_the_rows_cover_all_pairs():
     covered = set().union(*map(pairs_in, PAIRS))
-    assert all(pairs_in(row) <= covered for row in islice(drawn(1), 3000))
+    for together in (False, True):
+        assert all(pairs_in(row) <= covered for row in islice(drawn(1, together=together), 3000))
 
 
 def test_each_row_is_found_by_its_name():
