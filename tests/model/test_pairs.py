@@ -1,10 +1,12 @@
-"""I18 under writes, commands, deploys and restarts in any order."""
+"""I18 under writes, commands, deploys and faults in any order."""
 
 import random
 
 import pytest
 
 from tests.model.harness.proxy import Proxy, pair
+from tests.model.harness.runs import in_batches, run, run_batch
+from tests.model.models.pair_models import PairDeploys, Pairs
 from tests.support.commands import run_command
 from tests.support.fakes import POISON
 from tests.support.pem import ISSUER, NEW, OLD, THIRD, make_pair
@@ -40,3 +42,15 @@ def test_no_order_of_writes_commands_and_deploys_splits_the_pair(seed):
     proxy.cycles_come_to_rest()
     assert proxy.files() == last
     assert proxy.alias("crt") == last["crt"]
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("model", [Pairs, PairDeploys])
+def test_a_few_random_examples(model, seed):
+    run(model, seed, steps=30)
+
+
+@in_batches
+@pytest.mark.parametrize("model", [Pairs, PairDeploys])
+def test_many_random_examples(model, batch):
+    run_batch(model, batch, examples=100, steps=30)

@@ -2,36 +2,19 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
-from functools import cache
 from typing import Any
-
-from cryptography import x509
-from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from bridge.model.configuration.desired import FileFields, Format, Mapping
 from tests.model.harness.operated import Operated, entry
+from tests.model.judges.pairs import fits
 from tests.support.fakes.store import secrets_of
 from tests.support.pem import Pair
-
-_BLOCK = re.compile(r"-----BEGIN (CERTIFICATE|PRIVATE KEY)-----.*?-----END \1-----", re.DOTALL)
 
 
 def pair(of: Pair, **more: str) -> dict[str, str]:
     """Return the values of the secrets ``crt`` and ``key``, and more."""
     return {"crt": of.cert, "key": of.key, **more}
-
-
-@cache
-def fits(certificate: str, key: str) -> bool:
-    """Return whether nginx would start with these two files."""
-    chain = [m[0] for m in _BLOCK.finditer(certificate) if m[1] == "CERTIFICATE"]
-    keys = [m[0] for m in _BLOCK.finditer(key) if m[1] == "PRIVATE KEY"]
-    if not (chain and keys):
-        return False
-    leaf = x509.load_pem_x509_certificate(chain[0].encode())
-    return leaf.public_key() == load_pem_private_key(keys[0].encode(), None).public_key()
 
 
 class Proxy(Operated):
