@@ -16,7 +16,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
 
 from bridge.decide.versions.copy_holders import CopyHolders, label_copies_among
 from bridge.errors import NotFound, OutOfSequence
@@ -37,9 +36,8 @@ from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.labels import COPY, FOREIGN_LABELS, INSTANCE
 from bridge.model.versions.names import state_config_name
 from bridge.servers.label_writes import update_state_config_if_exists, write_labels
+from bridge.servers.swarm.connection import Json
 from bridge.servers.swarm.writable import SwarmWrapper, WritableSwarm
-
-Json = dict[str, Any]
 
 
 class SwarmWithLabelCopies(SwarmWrapper):

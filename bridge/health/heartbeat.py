@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -13,7 +12,7 @@ from bridge.runtime.clock import boot_clock
 
 
 class Heartbeat:
-    """Keeps the latest vitals of one bridge across all its loops; safe in any thread.
+    """Keeps the latest vitals of one bridge across all its loops. Any thread may read them.
 
     Args:
         clock: Monotonic seconds, from which the heartbeat's age is computed.
@@ -25,7 +24,6 @@ class Heartbeat:
 
     def __init__(self, clock: Callable[[], float] = boot_clock) -> None:
         self._clock = clock
-        self._lock = threading.Lock()
         self._vitals = HeartbeatRecord(at=clock())
         self._progress: Callable[[], float] = float
         self._outage: Callable[[], Outage | None] = lambda: None
@@ -54,15 +52,14 @@ class Heartbeat:
             unfit_reason: Why this bridge could not take over, if a restart would help; else empty.
         """
         vault = vault_problem_message(world.vault) if world else None
-        with self._lock:
-            self._vitals = HeartbeatRecord(
-                at=self._clock(),
-                pause=pause,
-                cycles=self._vitals.cycles + 1,
-                leader=leader,
-                vault=vault,
-                unfit=unfit_reason,
-            )
+        self._vitals = HeartbeatRecord(
+            at=self._clock(),
+            pause=pause,
+            cycles=self._vitals.cycles + 1,
+            leader=leader,
+            vault=vault,
+            unfit=unfit_reason,
+        )
 
     def record_failure(self, error: str, pause: float) -> None:
         """Record why a cycle failed, and in how many seconds the next one begins.
@@ -70,17 +67,13 @@ class Heartbeat:
         Args:
             error: The error message, which must not contain a secret value.
         """
-        with self._lock:
-            cycles = self._vitals.cycles
-            self._vitals = HeartbeatRecord(
-                at=self._clock(), pause=pause, cycles=cycles, trouble=error
-            )
+        cycles = self._vitals.cycles
+        self._vitals = HeartbeatRecord(at=self._clock(), pause=pause, cycles=cycles, trouble=error)
 
     def snapshot(self) -> tuple[HeartbeatRecord, float]:
         """Return the latest vitals, and the seconds since the last heartbeat."""
         progress = self._progress()
-        with self._lock:
-            vitals = self._vitals
+        vitals = self._vitals
         if outage := self._outage():
             error = vitals.trouble or "the swarm does not answer"
             vitals = replace(vitals, outage=outage, trouble=error, leader="", unfit="")

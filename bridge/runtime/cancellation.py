@@ -19,13 +19,14 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Callable, Generator
+from concurrent.futures import Future
 from dataclasses import dataclass, field
-from queue import Empty
+from math import inf
 from typing import TypeVar
 
 from bridge.errors import Cancelled
 from bridge.runtime.clock import boot_clock
-from bridge.runtime.wakeup import Mailbox
+from bridge.runtime.wakeup import Wakeup
 
 GRACE = 5.0
 """Seconds that a write in flight gets after a stop.
@@ -37,7 +38,6 @@ LEASE_CHECK_INTERVAL = 1.0
 """Seconds between two checks of the lease during a wait."""
 
 _T = TypeVar("_T")
-_Result = Callable[[], object]
 
 
 @dataclass(slots=True)
@@ -46,13 +46,13 @@ class _SharedCancellationState:
 
     Attributes:
         at: When the stop was requested.
-        waiting: Queues that wake the waiting threads.
+        waiting: The wakeups of the waiting threads.
         graces: The start time and length in seconds of each active grace period.
     """
 
     at: float | None = None
     unfinished: bool = False
-    waiting: list[Mailbox[_Result | None]] = field(default_factory=list)
+    waiting: list[Wakeup] = field(default_factory=list)
     graces: list[tuple[float, float]] = field(default_factory=list)  # the outermost first
 
 
@@ -102,8 +102,8 @@ class Cancellation:
         """Request a stop; safe in a signal handler, and from any thread."""
         if self._state.at is None:
             self._state.at = self._clock()
-        for mailbox in tuple(self._state.waiting):
-            mailbox.put(None)
+        for wakeup in tuple(self._state.waiting):
+            wakeup.wake()
 
     @property
     def is_stop_requested(self) -> bool:
@@ -147,8 +147,7 @@ class Cancellation:
             Cancelled: A stop was requested and any grace period has passed, or the lease is lost
                 outside a grace period.
         """
-        left = self._seconds_until_cancellation()
-        if left is not None and left <= 0:
+        if self._seconds_until_cancellation() <= 0:
             raise Cancelled("it was asked to stop")
         if not self._state.graces and self._lost():
             raise Cancelled("the leader's lease is lost")
@@ -157,9 +156,9 @@ class Cancellation:
         """Sleep. Raises ``Cancelled``."""
         self.raise_if_cancelled()
         deadline = self._clock() + seconds
-        with self._mailbox_woken_by_cancel() as answers:
+        with self._woken_by_cancel() as wakeup:
             while (left := deadline - self._clock()) > 0:
-                self._wait_for_result(answers, min(left, LEASE_CHECK_INTERVAL))
+                self._wait_until_next_check(wakeup, left)
                 self.raise_if_cancelled()
 
     def run(self, call: Callable[[], _T], *, write: bool = False) -> _T:
@@ -176,61 +175,52 @@ class Cancellation:
         if self._in_place:
             return call()
         write = write and not self._hasty
-        results: list[_T] = []
-
-        def work() -> None:
-            try:
-                results.append(call())
-                answers.put(lambda: None)
-            except BaseException as error:  # noqa: BLE001 - re-raised in the waiting thread
-                answers.put(_result_that_raises(error))
-
-        with (
-            self._mailbox_woken_by_cancel() as answers,
-            self.grace() if write else contextlib.nullcontext(),
-        ):
-            threading.Thread(target=work, daemon=True).start()
-            while (answer := self._wait_for_result(answers, LEASE_CHECK_INTERVAL)) is None:
+        with self._woken_by_cancel() as wakeup, self.grace() if write else contextlib.nullcontext():
+            result = start_in_thread(call)
+            result.add_done_callback(lambda _: wakeup.wake())
+            self._wait_until_next_check(wakeup)
+            while not result.done():
                 try:
                     self.raise_if_cancelled()
                 except Cancelled:
                     self._state.unfinished |= write
                     raise
+                self._wait_until_next_check(wakeup)
             self.progress = self._clock()
-            answer()
-            return results[0]
+            return result.result()
 
-    def _seconds_until_cancellation(self) -> float | None:
-        """Return the seconds until cancellation; None if no stop was requested."""
+    def _seconds_until_cancellation(self) -> float:
+        """Return the seconds until cancellation; infinity if no stop was requested."""
         at = self._state.at
         if at is None:
-            return None
+            return inf
         # The outermost grace period limits all nested ones.
         entered, seconds = self._state.graces[0] if self._state.graces else (at, 0.0)
         return max(at, entered) + seconds - self._clock()
 
     @contextlib.contextmanager
-    def _mailbox_woken_by_cancel(self) -> Generator[Mailbox[_Result | None]]:
-        """Yield a mailbox that ``cancel`` also wakes."""
-        answers: Mailbox[_Result | None] = Mailbox()
-        self._state.waiting.append(answers)
+    def _woken_by_cancel(self) -> Generator[Wakeup]:
+        wakeup = Wakeup()
+        self._state.waiting.append(wakeup)
         try:
-            yield answers
+            yield wakeup
         finally:
-            self._state.waiting.remove(answers)
+            self._state.waiting.remove(wakeup)
 
-    def _wait_for_result(self, answers: Mailbox[_Result | None], seconds: float) -> _Result | None:
-        """Wait for an answer; return None when it is time to check for cancellation."""
-        left = self._seconds_until_cancellation()
-        with contextlib.suppress(Empty):
-            return answers.get(
-                min(seconds, LEASE_CHECK_INTERVAL if left is None else max(left, 0.0))
-            )
-        return None
+    def _wait_until_next_check(self, wakeup: Wakeup, seconds: float = inf) -> None:
+        """Wait up to ``seconds``, until woken, or until it is time to check for cancellation."""
+        wakeup.wait(min(seconds, LEASE_CHECK_INTERVAL, self._seconds_until_cancellation()))
 
 
-def _result_that_raises(error: BaseException) -> _Result:
-    def answer() -> None:
-        raise error
+def start_in_thread(call: Callable[[], _T]) -> Future[_T]:
+    """Start a call in a thread that, unlike those of an executor, does not delay the exit."""
+    result: Future[_T] = Future()
 
-    return answer
+    def work() -> None:
+        try:
+            result.set_result(call())
+        except BaseException as error:  # noqa: BLE001 - raised where the result is taken
+            result.set_exception(error)
+
+    threading.Thread(target=work, daemon=True).start()
+    return result

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import socket
 import ssl
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from importlib.util import find_spec
@@ -56,7 +56,10 @@ def log_in(precheck: Precheck, fields: Mapping[str, Any], *, worked_before: bool
         hint = "take `precheck` out of its entry: it is for users with a password"
         raise _inconclusive_precheck_error(precheck, "the role makes no password", hint)
     try:
-        _LOGINS[precheck.engine](precheck, user, password)
+        if precheck.engine == Engine.POSTGRESQL:
+            _log_in_to_postgresql(precheck, user, password)
+        else:
+            _log_in_to_mysql(precheck, user, password)
     except _DatabaseLoginError as refusal:
         message = " ".join(mask_values(refusal.text, [password]).split())
         message = message.replace(user, MASK) if user else message
@@ -206,9 +209,3 @@ def _log_in_to_mysql(precheck: Precheck, user: str, password: str) -> None:
         text = "it takes this password over TLS only, or with the package `cryptography` installed"
         raise _DatabaseLoginError(text, of_credential=False) from None
     connection.close()
-
-
-_LOGINS: Mapping[Engine, Callable[[Precheck, str, str], None]] = {
-    Engine.POSTGRESQL: _log_in_to_postgresql,
-    Engine.MYSQL: _log_in_to_mysql,
-}

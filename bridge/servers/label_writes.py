@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from typing import TypeVar
 
 from bridge.errors import NameTaken, OutOfSequence
 from bridge.model.stored.marks import labels_with_engine_errors_masked
@@ -12,46 +14,42 @@ from bridge.model.versions.labels import PREFIX, REFUSED_WRITE
 from bridge.model.versions.names import state_config_name
 from bridge.servers.swarm.writable import WritableSwarm
 
+_T = TypeVar("_T")
+
+_STATE_CONFIG_DATA = b"wishes and verdicts of vault-swarm-bridge\n"
+
+
+def retry_on_conflict(read_and_write: Callable[[], _T], *, tries: int = 3) -> _T:
+    """Repeat a compare-and-set that another write has overtaken; the last attempt raises."""
+    for _ in range(tries - 1):
+        with suppress(OutOfSequence, NameTaken):
+            return read_and_write()
+    return read_and_write()
+
 
 def write_labels(
-    swarm: WritableSwarm,
-    secret_id: str,
-    put: Mapping[str, str],
-    drop: Collection[str] = (),
-    *,
-    tries: int = 3,
+    swarm: WritableSwarm, secret_id: str, put: Mapping[str, str], drop: Collection[str] = ()
 ) -> None:
     """Write labels of a Docker secret, and keep the labels that others write.
 
     Marks that an earlier release left unmasked are masked by the same write.
 
-    Args:
-        tries: Number of attempts if a concurrent write gets in between.
-
     Raises:
         OutOfSequence: A concurrent write got in between on every attempt.
         SwarmError: As for any write to the swarm.
     """
-    for attempt in range(tries):
+
+    def read_and_write() -> None:
         secret = swarm.secret(secret_id)
         labels = dict(secret["Spec"].get("Labels") or {})
         wanted = {key: value for key, value in {**labels, **put}.items() if key not in drop}
         wanted |= labels_with_engine_errors_masked(wanted)
-        if wanted == labels:
-            return
-        try:
+        if wanted != labels:
             swarm.set_secret_labels(
                 secret_id, secret["Version"]["Index"], secret["Spec"]["Name"], wanted
             )
-        except OutOfSequence:
-            if attempt == tries - 1:
-                raise
-        else:
-            return
 
-
-_TRIES = 5
-_STATE_CONFIG_DATA = b"wishes and verdicts of vault-swarm-bridge\n"
+    retry_on_conflict(read_and_write)
 
 
 def store_refused_writes(
@@ -110,7 +108,8 @@ def write_state_config_labels(
         OutOfSequence: A concurrent write got in between on every attempt.
         SwarmError: As for any write to the swarm.
     """
-    for attempt in range(_TRIES):
+
+    def read_and_write() -> bool:
         config = swarm.config(state_config_name(instance))
         labels = dict(((config or {}).get("Spec") or {}).get("Labels") or {})
         if only_if and (config is None or any(labels.get(k) != v for k, v in only_if.items())):
@@ -119,17 +118,13 @@ def write_state_config_labels(
         wanted = fit_labels_to_limit(labels, wanted)
         if config is not None and wanted == labels:
             return False
-        try:
-            if config is None:
-                swarm.create_config(state_config_name(instance), _STATE_CONFIG_DATA, wanted)
-            else:
-                swarm.set_config_labels(config, wanted)
-        except (OutOfSequence, NameTaken):
-            if attempt == _TRIES - 1:
-                raise
+        if config is None:
+            swarm.create_config(state_config_name(instance), _STATE_CONFIG_DATA, wanted)
         else:
-            return True
-    return False
+            swarm.set_config_labels(config, wanted)
+        return True
+
+    return retry_on_conflict(read_and_write, tries=5)
 
 
 def _with_label_changes(

@@ -179,7 +179,8 @@ def _require_allowed_url(service: Any, receiver: Receiver) -> None:
             hint="name it in `schemes` of the entry, if it is meant",
         )
     host = _host_of_apprise_service(service)
-    if receiver.hosts and host and not _is_host_allowed(host, receiver):
+    is_listed = any(fnmatchcase(host, pattern.lower()) for pattern in receiver.hosts)
+    if receiver.hosts and host and not is_listed:
         raise NotDelivered(f"{receiver.url_file}: the host in its URL is none of `hosts`")
     if getattr(service, "template", None):
         raise NotDelivered(f"{receiver.url_file}: `template` in its URL would read another file")
@@ -191,10 +192,6 @@ def _host_of_apprise_service(service: Any) -> str:
     if not host and "host" in service.template_tokens:
         host = service.host
     return str(host or "").lower().strip("[]")
-
-
-def _is_host_allowed(host: str, receiver: Receiver) -> bool:
-    return any(fnmatchcase(host, pattern.lower()) for pattern in receiver.hosts)
 
 
 def _raise_if_host_is_link_local(service: Any, receiver: Receiver) -> None:

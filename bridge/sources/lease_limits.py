@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from bridge.errors import VaultRefused
@@ -47,10 +46,21 @@ def _mount_of(source: Source) -> str:
 
 def custody_token_ttl_limits(vault: Vault) -> list[TtlLimit]:
     """Return the limits of a custody token, with which its lease is revoked."""
+    if not vault.leases.has_token_role:
+        seconds = vault.own_token().get("explicit_max_ttl")
+        setting = "`token_explicit_max_ttl` of the bridge's login"
+        return [TtlLimit(seconds, setting)] if seconds else []
     try:
-        return list(_read_custody_token_ttl_limits(vault))
+        token_role = vault.leases.token_role() or {}
     except VaultRefused:
         return []  # the check of the token role reports this
+    limits = []
+    if seconds := token_role.get("token_explicit_max_ttl"):
+        limits.append(TtlLimit(seconds, "`token_explicit_max_ttl` of the custody's token role"))
+    # The mount limits each renewal of a periodic token, but not its lifetime.
+    if token_role and not token_role.get("token_period"):
+        limits.append(_max_ttl_of_token_mount(vault))
+    return limits
 
 
 def custody_token_renewal_period(vault: Vault) -> TtlLimit | None:
@@ -71,24 +81,9 @@ def custody_token_renewal_period(vault: Vault) -> TtlLimit | None:
     return TtlLimit(period, "`token_period` of the custody's token role")
 
 
-def _read_custody_token_ttl_limits(vault: Vault) -> Iterator[TtlLimit]:
-    if not vault.leases.has_token_role:
-        if explicit_max_ttl := vault.own_token().get("explicit_max_ttl"):
-            yield TtlLimit(explicit_max_ttl, "`token_explicit_max_ttl` of the bridge's login")
-        return
-    token_role = vault.leases.token_role()
-    if not token_role:
-        return
-    if explicit_max_ttl := token_role.get("token_explicit_max_ttl"):
-        yield TtlLimit(explicit_max_ttl, "`token_explicit_max_ttl` of the custody's token role")
-    if token_role.get("token_period"):
-        return  # the mount limits each renewal of a periodic token, but not its lifetime
-    yield _max_ttl_of_token_mount(vault)
-
-
 def _max_ttl_of_token_mount(vault: Vault) -> TtlLimit:
     return _ttl_limit_of_mount(
-        "auth/token", vault.leases.roles.max_lease_ttl("auth/token", "create")
+        "auth/token", vault.leases.roles.effective_ttls("auth/token", "create").max_ttl
     )
 
 

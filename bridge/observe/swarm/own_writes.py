@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from bridge.model.content.payload import Concealed
 from bridge.observe.swarm.cache import SwarmCache
+from bridge.servers.swarm.connection import Json
 from bridge.servers.swarm.writable import SwarmWrapper, WritableSwarm
-
-Json = dict[str, Any]
 
 
 class CacheInvalidatingSwarm(SwarmWrapper):

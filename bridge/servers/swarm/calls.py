@@ -28,9 +28,7 @@ from bridge.model.swarm.engine_rights import PermittedEngineCall
 from bridge.model.text.masking import mask_values
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
-from bridge.servers.swarm.connection import Connection
-
-Json = dict[str, Any]
+from bridge.servers.swarm.connection import Connection, Json
 
 
 class Swarm:
@@ -105,9 +103,8 @@ class Swarm:
     def config(self, name: str) -> Json | None:
         """Return the Docker config with exactly this name; None if there is none."""
         configs = self._read(rights.CONFIGS, {"filters": rights.config_filters(name)})
-        return next(
-            (config for config in configs if _spec_name(config) == name), None
-        )  # the filter is a prefix
+        # The filter matches a prefix.
+        return next((config for config in configs if _spec_name(config) == name), None)
 
     def service(self, service_id: str) -> Json:
         """Inspect one service. Raises ``NotFound``."""

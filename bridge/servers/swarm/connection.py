@@ -44,7 +44,8 @@ from bridge.model.swarm.engine_rights import (
 from bridge.model.text.masking import mask_engine_text
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.counters import ENGINE, RequestOutcome
-from bridge.servers.swarm.ssh import SshAdapter, SshFailed
+from bridge.servers.socket_adapter import SocketAdapter
+from bridge.servers.swarm.ssh import SshClientSocket, SshFailed
 from bridge.servers.tls import TlsAdapter, cause_chain, client_context, tls_failure_reason, tls_hint
 
 TIMEOUT = 30.0
@@ -159,7 +160,7 @@ class Connection:
         try:
             return answer.json() if answer.content else None
         except ValueError as error:
-            raise self._answer_lost_error(error) from None
+            raise self._transport_error(error, AnswerLost) from None
 
     def events(self, right: PermittedEngineCall, params: Json) -> Iterator[Json]:
         """Yield the objects of a stream. The first one is empty and signals that it is open.
@@ -189,27 +190,24 @@ class Connection:
                     if line:
                         yield json.loads(line)
         except _TRANSPORT_ERRORS as error:
-            raise self._unreachable_error(error) from None
+            raise self._transport_error(error) from None
 
     def _send(
         self, method: str, path: str, params: Json | None, body: Json | None, *, again: bool
     ) -> requests.Response:
         session = self._session_with_known_api_version(again=again)
         try:
-            answer = session.request(
+            answer = _send_and_count(
+                session,
                 method,
                 self._url(path),
                 params=params,
                 data=None if body is None else json.dumps(body),
                 headers={"Content-Type": "application/json"},
-                timeout=TIMEOUT,
-                allow_redirects=False,  # a redirect would forward the body
             )
         except _TRANSPORT_ERRORS as error:
-            ENGINE.add(RequestOutcome.NO_ANSWER)
             self.close()
-            raise self._answer_lost_error(error) from None
-        ENGINE.add(_request_outcome(answer))
+            raise self._transport_error(error, AnswerLost) from None
         reported_version = answer.headers.get("Api-Version", "")
         if reported_version == self._version:
             self._version_confirmed_at = boot_clock()
@@ -230,28 +228,16 @@ class Connection:
             session = self._session
             if again or not self._version:
                 self._version = ""
-                answer = self._request_api_version(session)
-                ENGINE.add(_request_outcome(answer))
+                answer = _send_and_count(session, "GET", f"{self._base}{VERSION.path}")
                 self._raise_if_denied(VERSION, answer)
                 self._raise_if_guard_cannot_reach_engine(answer)
                 answer.raise_for_status()
-                self._version, self._version_confirmed_at = (
-                    self._require_supported_api_version(answer.json()),
-                    boot_clock(),
-                )
+                self._version = self._require_supported_api_version(answer.json())
+                self._version_confirmed_at = boot_clock()
         except _TRANSPORT_ERRORS as error:
             self.close()
-            raise self._unreachable_error(error) from None
+            raise self._transport_error(error) from None
         return session
-
-    def _request_api_version(self, session: requests.Session) -> requests.Response:
-        """Request the API version; this is the first request to fail if the engine is down."""
-        url = f"{self._base}{VERSION.path}"
-        try:
-            return session.get(url, timeout=TIMEOUT, allow_redirects=False)
-        except _TRANSPORT_ERRORS:
-            ENGINE.add(RequestOutcome.NO_ANSWER)
-            raise
 
     def _require_supported_api_version(self, engine: Any) -> str:
         version = str(engine.get("ApiVersion")) if isinstance(engine, dict) else ""
@@ -311,11 +297,9 @@ class Connection:
             return AnswerLost(f"the engine failed ({status}: {text})")
         return SwarmRefused(text)
 
-    def _answer_lost_error(self, error: Exception) -> AnswerLost:
-        unreachable = self._unreachable_error(error)
-        return AnswerLost(unreachable.message, hint=unreachable.hint)
-
-    def _unreachable_error(self, error: Exception) -> SwarmUnreachable:
+    def _transport_error(
+        self, error: Exception, error_type: type[SwarmError] = SwarmUnreachable
+    ) -> SwarmError:
         ssh_error = next(
             (wrapped for wrapped in cause_chain(error) if isinstance(wrapped, SshFailed)), None
         )
@@ -327,7 +311,7 @@ class Connection:
         )
         if reason := tls_failure_reason(error):
             cause, hint = f"TLS: {reason}", tls_hint(reason, "docker")
-        return SwarmUnreachable(
+        return error_type(
             f"no usable answer from the Docker engine at {self._settings.host}"
             f" ({ssh_error or cause})",
             hint=ssh_error.hint if ssh_error else hint,
@@ -359,12 +343,20 @@ _DIAGNOSES = (
 )
 
 
-def _request_outcome(answer: requests.Response) -> RequestOutcome:
-    """Classify an answer for the request counters; a redirect counts as refused."""
-    if answer.ok and not answer.is_redirect:
-        return RequestOutcome.DONE
-    is_server_error = answer.status_code >= requests.codes.server_error
-    return RequestOutcome.UNAVAILABLE if is_server_error else RequestOutcome.REFUSED
+def _send_and_count(
+    session: requests.Session, method: str, url: str, **options: Any
+) -> requests.Response:
+    """Send a request, and count its outcome for the metrics."""
+    try:  # a redirect would forward the body
+        answer = session.request(method, url, timeout=TIMEOUT, allow_redirects=False, **options)
+    except _TRANSPORT_ERRORS:
+        ENGINE.add(RequestOutcome.NO_ANSWER)
+        raise
+    if answer.status_code >= requests.codes.server_error:
+        ENGINE.add(RequestOutcome.UNAVAILABLE)
+    else:
+        ENGINE.add(RequestOutcome.REFUSED if _error_message(answer) else RequestOutcome.DONE)
+    return answer
 
 
 def _new_session_and_base_url(settings: DockerSettings) -> tuple[requests.Session, str]:
@@ -372,7 +364,8 @@ def _new_session_and_base_url(settings: DockerSettings) -> tuple[requests.Sessio
     session: requests.Session
     if settings.host.startswith("ssh://"):
         session, base = requests.Session(), "http+docker://localhost"
-        session.mount(base, SshAdapter(SshAddress.read(settings.host)))
+        address = SshAddress.read(settings.host)
+        session.mount(base, SocketAdapter(lambda _timeout: SshClientSocket.connect_to(address)))
     elif settings.host.startswith("tcp://"):
         files = settings.ca_file, settings.cert_file, settings.key_file
         scheme, port = ("https", 2376) if any(files) else ("http", 2375)

@@ -15,11 +15,6 @@ import socket
 import subprocess
 from typing import Any
 
-from requests import PreparedRequest
-from requests.adapters import HTTPAdapter
-from urllib3 import HTTPConnectionPool
-from urllib3.connection import HTTPConnection
-
 from bridge.model.configuration.settings import SshAddress
 
 CONNECT_TIMEOUT = 10
@@ -48,51 +43,13 @@ class SshFailed(OSError):
         self.hint = hint
 
 
-class SshAdapter(HTTPAdapter):
-    """Sends the requests of a session through the ssh client.
-
-    Args:
-        address: Address of the engine.
-    """
-
-    def __init__(self, address: SshAddress) -> None:
-        super().__init__()
-        self._pool = _Pool("localhost", address=address)
-
-    def get_connection_with_tls_context(self, *_: Any, **__: Any) -> HTTPConnectionPool:
-        """Return the only pool: there is no other address, no proxy and no TLS."""
-        return self._pool
-
-    def request_url(self, request: PreparedRequest, _proxies: Any) -> str:
-        """Return the target in the request's first line."""
-        return str(request.path_url)
-
-    def close(self) -> None:
-        """Close the connections, which terminates their ssh clients."""
-        super().close()
-        self._pool.close()
-
-
-class _Connection(HTTPConnection):
-    def __init__(self, *args: Any, address: SshAddress, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
-        self._address = address
-
-    def connect(self) -> None:
-        self.sock = _SshClientSocket.connect_to(self._address)
-
-
-class _Pool(HTTPConnectionPool):
-    ConnectionCls = _Connection
-
-
-class _SshClientSocket(socket.socket):
+class SshClientSocket(socket.socket):
     """The local side of the socket pair that is the ssh client's input and output."""
 
     _client: subprocess.Popen[bytes]
 
     @classmethod
-    def connect_to(cls, address: SshAddress) -> _SshClientSocket:
+    def connect_to(cls, address: SshAddress) -> SshClientSocket:
         """Start an ssh client. Connection errors surface when its output is read."""
         ours, theirs = socket.socketpair()
         with theirs:

@@ -6,7 +6,6 @@ and the leader's lease kept. So a cycle waits briefly, and a later one takes the
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
 from contextlib import closing, contextmanager
@@ -22,7 +21,7 @@ from bridge.model.cycle.actions import (
 )
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import is_renewal
-from bridge.runtime.cancellation import Cancellation
+from bridge.runtime.cancellation import Cancellation, start_in_thread
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.client import Vault
 
@@ -110,19 +109,13 @@ class BackgroundWrites:
         wake, session, cancellation = self._wake, self.session, self._cancellation
         if wake is None:
             return on_result(write())
-        result: Future[_T] = Future()
 
-        def work() -> None:
-            try:
-                result.set_result(write())
-            except BaseException as error:  # noqa: BLE001 - raised where the result is taken
-                result.set_exception(error)
-
-        def start() -> None:
-            threading.Thread(target=work, daemon=True).start()
-            wait([result], FOREGROUND_WAIT_SECONDS)
+        def start() -> Future[_T]:
+            started = start_in_thread(write)
+            wait([started], FOREGROUND_WAIT_SECONDS)
             if cancellation.is_stop_requested:  # no cycle follows, so use the grace period
-                wait([result])
+                wait([started])
+            return started
 
         def finish() -> Outcome:
             session.set_cancellation(cancellation)
@@ -131,7 +124,7 @@ class BackgroundWrites:
 
         self._idle = None
         session.set_cancellation(cancellation.for_background_thread(lambda: not self._leads()))
-        cancellation.run(start, write=True)
+        result = cancellation.run(start, write=True)
         if not result.done():
             self._pending.append(_PendingWrite(action, result, finish, boot_clock()))
             result.add_done_callback(lambda _: wake())

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import quote
 
@@ -138,11 +137,8 @@ class Vault:
 
     def take_rate_limited(self) -> list[str]:
         """Return and clear the API paths that were rate-limited in any session."""
-        api_paths = []
-        with suppress(IndexError):
-            while True:
-                api_paths.append(self._limit.limited.popleft())
-        return api_paths
+        limited = self._limit.limited  # other threads only append to it
+        return [limited.popleft() for _ in range(len(limited))]
 
     def health(self) -> Json:
         """Return ``sys/health``, which needs no token; every state is a valid answer."""

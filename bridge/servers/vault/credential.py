@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from bridge.errors import LoginRefused
+import re
+
+from bridge.errors import LoginRefused, VaultUnreachable
 from bridge.model.configuration.auth import Auth
 from bridge.runtime.text_files import decode, read_bytes
-from bridge.servers.vault.answers import Json
-from bridge.servers.vault.http import Http
-from bridge.servers.vault.wrapping import unwrap_secret_id
+from bridge.servers.vault.answers import HttpError, Json
+from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT, Http
 
 Files = tuple[bytes, ...]
 """The contents of a method's files, which identify a credential."""
@@ -24,6 +25,7 @@ class LoginCredential:
     Attributes:
         given: A user's token, in place of the content of a token file.
         tokenless: Whether no token is sent, so that an agent or a proxy adds its own.
+        secret_id: The secret id of the latest login.
     """
 
     def __init__(self, http: Http, auth: Auth, given: str = "", *, tokenless: bool = False) -> None:
@@ -31,62 +33,29 @@ class LoginCredential:
         self.tokenless = tokenless
         self._http = http
         self._auth = auth
-        self._last_secret_id: tuple[bytes, str] | None = None
-        """The content of the secret id's file at the latest login, and the secret id in it."""
-
-    @property
-    def file_paths(self) -> tuple[str, ...]:
-        """The paths of the credential files."""
-        return self._auth.files
-
-    @property
-    def secret_id(self) -> str:
-        """The secret id of the latest login."""
-        if self._last_secret_id is None:
-            raise AssertionError("there was no login")
-        return self._last_secret_id[1]
+        self.secret_id = ""
+        self._secret_id_file_content: bytes | None = None
 
     def read(self) -> Files:
-        """Read the files; return an empty tuple if one is unreadable or holds no credential."""
-        if self.tokenless or not self.file_paths:
+        """Read the files. Raises ``LoginRefused`` if one is unreadable or holds no credential."""
+        if self.tokenless or not self._auth.files:
             return (b"",)  # there is nothing to read, which is not a failure
+        return tuple(map(self._read_file, self._auth.files))
+
+    def _read_file(self, name: str) -> bytes:
         try:
-            files = tuple(map(self._given_token_or_file_content, self.file_paths))
-            return (
-                ()
-                if any(map(self._why_content_is_no_credential, self.file_paths, files))
-                else files
-            )
-        except OSError:
-            return ()
-
-    def _given_token_or_file_content(self, name: str) -> bytes:
-        return self.given.encode(errors="replace") if self.given else read_bytes(name)
-
-    def unreadable_file_error(self) -> LoginRefused:
-        """Return the error for a file that cannot be used."""
-        for name in self.file_paths:
-            try:
-                problem = self._why_content_is_no_credential(
-                    name, self._given_token_or_file_content(name)
-                )
-            except OSError as error:
-                return LoginRefused(
-                    f"cannot read {name} ({error.strerror})",
-                    hint="it holds the credential for Vault, see `vault.auth`",
-                )
-            if problem:
-                return LoginRefused(f"{name or 'the given text'} {problem}")
-        return LoginRefused("the credential's files are just being written")
-
-    def _why_content_is_no_credential(self, name: str, content: bytes) -> str:
-        """Return why a file's content cannot be a credential, without quoting any of it."""
-        text = decode_and_strip(content)
+            content = self.given.encode(errors="replace") if self.given else read_bytes(name)
+            text = decode_and_strip(content)
+        except OSError as error:
+            hint = "it holds the credential for Vault, see `vault.auth`"
+            raise LoginRefused(f"cannot read {name} ({error.strerror})", hint=hint) from None
         if not text:
-            return "is empty: it must hold the credential for Vault, see `vault.auth`"
-        if name == self._auth.bearer_file and not all("!" <= letter <= "~" for letter in text):
-            return "holds more than a token: write one token into it, and nothing else"
-        return ""
+            problem = "is empty: it must hold the credential for Vault, see `vault.auth`"
+        elif name == self._auth.bearer_file and not all("!" <= letter <= "~" for letter in text):
+            problem = "holds more than a token: write one token into it, and nothing else"
+        else:
+            return content
+        raise LoginRefused(f"{name or 'the given text'} {problem}")
 
     def login_body(self, files: Files) -> Json:
         """Return the body of the login request, and prepare the connection for it.
@@ -97,15 +66,59 @@ class LoginCredential:
         """
         body = self._auth.login_body([decode_and_strip(content) for content in files])
         if secret_id_file := self._auth.secret_id:
-            content = files[self.file_paths.index(secret_id_file.path)]
+            content = files[self._auth.files.index(secret_id_file.path)]
             # The secret id is kept in memory, since a token can be unwrapped only once.
-            if self._last_secret_id is None or self._last_secret_id[0] != content:
+            if content != self._secret_id_file_content:
                 text = decode_and_strip(content)
                 if secret_id_file.wrapped:
                     mount, file = self._auth.mount, secret_id_file.path
-                    text = unwrap_secret_id(self._http, text, mount=mount, file=file)
-                self._last_secret_id = content, text
+                    text = _unwrap_secret_id(self._http, text, mount=mount, file=file)
+                self.secret_id = text
+                self._secret_id_file_content = content
             body["secret_id"] = self.secret_id
         if self._auth.client_certificate:
             self._http.close()  # only a new connection presents a certificate that was replaced
         return body
+
+
+def _unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:
+    """Return the secret id in a wrapping token, which this uses up.
+
+    Args:
+        mount: The auth mount that must have issued the secret id.
+        file: The token's file, for messages.
+
+    Raises:
+        LoginRefused: The token is invalid, wraps something else, or cannot pass the proxy.
+        VaultUnreachable: Vault gives no usable answer.
+    """
+    # Look up the API path whose answer the token wraps. That does not use the token up.
+    try:  # hvac has no method for it
+        path = str(http.post("sys/wrapping/lookup", "", {"token": token})["data"]["creation_path"])
+    except HttpError as error:
+        raise _unwrap_error(file, error) from None
+    except (KeyError, TypeError):
+        raise VaultUnreachable("Vault's answer is not understood") from None
+    if not re.fullmatch(rf"auth/{re.escape(mount)}/role/[^/]+/secret-id", path):
+        raise LoginRefused(
+            f"{file} wraps something else than a secret id of auth/{mount}",
+            hint="somebody may have put it there: find out who, and make a fresh one",
+        )
+    if http.does_proxy_replace_tokens():
+        raise LoginRefused(f"the secret id cannot be unwrapped: {PROXY_REPLACES_TOKENS_HINT}")
+    try:
+        return str(http.api(token).wrapping.unwrap()["data"]["secret_id"])
+    except HttpError as error:
+        raise _unwrap_error(file, error) from None
+    except (KeyError, TypeError):
+        raise VaultUnreachable("the unwrapped answer is not understood") from None
+
+
+def _unwrap_error(file: str, error: HttpError) -> LoginRefused:
+    if "wrapping token is not valid" not in error.text:
+        return LoginRefused(f"Vault does not unwrap {file} ({error.text})")
+    return LoginRefused(
+        f"the wrapped secret id in {file} was opened before, or has expired",
+        hint="a wrapped one serves a single start of the bridge; if this is the first, somebody"
+        " else has it: revoke it, and make a fresh one",
+    )

@@ -191,7 +191,6 @@ class HvacAdapter(JSONAdapter):
         super().__init__()
         self._send = send
         self.approle = auth_methods.AppRole(self)
-        self.jwt = auth_methods.JWT(self)
         self.tokens = auth_methods.Token(self)
         self.kv = secrets_engines.KvV2(self)
         self.transit = secrets_engines.Transit(self)

@@ -179,11 +179,18 @@ class Leases:
                 **_OMITTED_TOKEN_PARAMETERS,
             )
         except HttpError as error:
+            hint = error.with_login_hint(
+                "`vault-bridge policy` prints the role and what the bridge's token needs for it"
+            )
+            if "batch token" in error.text:
+                hint = f"set `token_type=service` {_ON_LOGIN_ROLE}"
+            elif "restricted use token" in error.text:
+                hint = f"set `token_num_uses=0` {_ON_LOGIN_ROLE}"
             raise VaultRefused(
                 Reason.CUSTODY_REFUSED,
                 f"Vault makes no custody token for {role} with the token role"
                 f" {custody.token_role} ({error.text})",
-                hint=_hint_for_refused_custody_token(error),
+                hint=hint,
             ) from None
         return data_of(answer, "auth")
 
@@ -226,15 +233,12 @@ class Leases:
 
     def _request_credential(self, role: Source, token: str) -> Any:
         http, (method, data) = self._session.http, role.request
-        api_path = quote(
-            f"{role.mount}/{role.vault_path}"
-        )  # of any engine, so no method of hvac's fits
-        if method == "GET":
-            query = {k: v if isinstance(v, str) else json.dumps(v) for k, v in data.items()}
-            return http.get(
-                f"{api_path}?{urlencode(query)}" if data else api_path, token, write=True
-            )
-        return http.post(api_path, token, dict(data), write=True)
+        # It may be of any engine, so no method of hvac's fits.
+        api_path = quote(f"{role.mount}/{role.vault_path}")
+        if method != "GET":
+            return http.post(api_path, token, dict(data), write=True)
+        query = {k: v if isinstance(v, str) else json.dumps(v) for k, v in data.items()}
+        return http.get(f"{api_path}?{urlencode(query)}" if data else api_path, token, write=True)
 
     def token_role(self) -> Json | None:
         """Read the token role for custody tokens; None if there is no role of that name.
@@ -367,13 +371,3 @@ def _error_for_failed_issuing(error: HttpError, role: Source) -> VaultError:
 
 
 _ON_LOGIN_ROLE = "on the role that the bridge logs in with; `vault-bridge policy` prints it"
-
-
-def _hint_for_refused_custody_token(error: HttpError) -> str:
-    """Return the remedy for a refused custody token, by the phrases in Vault's error."""
-    if "batch token" in error.text:
-        return f"set `token_type=service` {_ON_LOGIN_ROLE}"
-    if "restricted use token" in error.text:
-        return f"set `token_num_uses=0` {_ON_LOGIN_ROLE}"
-    hint = "`vault-bridge policy` prints the role and what the bridge's token needs for it"
-    return error.with_login_hint(hint)

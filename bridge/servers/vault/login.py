@@ -14,20 +14,17 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import Any
 from urllib.parse import quote
 
 import requests
 
 from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.configuration.auth import Auth
-from bridge.model.configuration.auth.approle import AppRole
-from bridge.model.configuration.auth.jwt import JwtLogin
 from bridge.model.text.times import parse_nanoseconds
 from bridge.servers.vault.answers import REFUSED_TOKEN_HINT, HttpError, Json
 from bridge.servers.vault.credential import Files, LoginCredential, decode_and_strip
 from bridge.servers.vault.denials import DeniedRequests
-from bridge.servers.vault.http import Http, HvacAdapter
+from bridge.servers.vault.http import Http
 from bridge.servers.vault.login_end import LoginEnd, ReplacementWatch, read_login_end
 from bridge.servers.vault.token_expiry import (
     TokenExpiry,
@@ -67,16 +64,6 @@ MIN_EXPIRY_MARGIN = 2.0
 Vault reports whole seconds, so the token may expire a second early; the login takes time too.
 """
 
-_HVAC_LOGINS: dict[str, Callable[[HvacAdapter, str, Json], Any]] = {
-    AppRole.key: lambda api, mount, body: api.approle.login(
-        **body, mount_point=mount, use_token=False
-    ),
-    JwtLogin.key: lambda api, mount, body: api.jwt.jwt_login(**body, path=mount, use_token=False),
-}
-"""hvac's login calls, by method. Any other method's body is posted as it is.
-
-hvac's certificate login would load the PEM files, which the TLS context has already.
-"""
 
 _MAX_GRANTED_REQUESTS = 10_000
 
@@ -252,29 +239,27 @@ class Login:
         Errors do not matter while the old token is alive, and once it is dead, reads report them.
         """
         with self._lock:
-            self._renew_or_replace_token()
-
-    def _renew_or_replace_token(self) -> None:
-        token, now = self._token, self._clock()
-        if token is None:
-            return
-        if not self._auth.logs_in:
-            if self._credential.read() not in ((), self._token_files):
-                self._token = None  # an agent has written a new token
-                # Its TTL is needed now: it may expire before the next read.
-                with suppress(VaultError):
-                    self._token = self._log_in()
+            token, now = self._token, self._clock()
+            if token is None:
                 return
-            if token.is_ttl_unknown and now >= self._next_try:
-                self._retry_token_lookup(token, now)
-        elif token.ttl and now >= token.replace_at:
-            if now >= self._next_try:
-                self._next_try = now + token.ttl * (1 - REPLACE_AT) / 2
-                with suppress(VaultError):  # the old token is still valid
-                    self._token = self._log_in()
-            return
-        if token.renewable and now >= max(token.renew_at, self._next_try):
-            self._renew(token, now)
+            if not self._auth.logs_in:
+                with suppress(LoginRefused):  # the file is being written
+                    if self._credential.read() != self._token_files:
+                        self._token = None  # an agent has written a new token
+                        # Its TTL is needed now: it may expire before the next read.
+                        with suppress(VaultError):
+                            self._token = self._log_in()
+                        return
+                if token.is_ttl_unknown and now >= self._next_try:
+                    self._retry_token_lookup(token, now)
+            elif token.ttl and now >= token.replace_at:
+                if now >= self._next_try:
+                    self._next_try = now + token.ttl * (1 - REPLACE_AT) / 2
+                    with suppress(VaultError):  # the old token is still valid
+                        self._token = self._log_in()
+                return
+            if token.renewable and now >= max(token.renew_at, self._next_try):
+                self._renew(token, now)
 
     @property
     def seconds_until_renewal(self) -> float | None:
@@ -384,8 +369,11 @@ class Login:
     def _why_relogin_is_unsafe(self) -> str:
         if self.has_children:
             return "custody tokens would expire with this one: make their token role `orphan`"
-        if self._credential.read() != self._token_files:
-            return ""  # somebody has put a fresh credential in place
+        try:
+            if self._credential.read() != self._token_files:
+                return ""  # somebody has put a fresh credential in place
+        except LoginRefused:
+            return ""  # the login reports that file
         if self._auth.secret_id is None or self._unlimited_files == self._token_files:
             return ""
         # The next start needs the uses that are left. One without any is not found.
@@ -416,7 +404,7 @@ class Login:
         elif self._credential.given:
             step = "log in again"
         elif not self._auth.logs_in:
-            step = f"put a new token into {self._credential.file_paths[0]}"
+            step = f"put a new token into {self._auth.files[0]}"
         else:
             step = self._relogin_obstacle
         return f"a further policy needs a new login ({step})" if step else ""
@@ -503,16 +491,12 @@ class Login:
             LoginRefused: Vault does not accept the credential, or the method has no login.
             VaultUnreachable: Vault gives no usable answer.
         """
-        files = self._credential.read()
         if not self._auth.logs_in:
             raise LoginRefused(
                 "a token file cannot provide a second token: `vault.custody` is needed"
             )
-        if not files:
-            raise self._credential.unreadable_file_error()
         with self._lock:
-            self._raise_if_login_must_wait(files)
-            return self._log_in_and_get_auth_block(files)
+            return self._log_in_and_get_auth_block(self._read_usable_credential_files())
 
     # --- renewal and login -----------------------------------------------------------------------
 
@@ -563,8 +547,6 @@ class Login:
 
     def _read_usable_credential_files(self) -> Files:
         files = self._credential.read()
-        if not files:
-            raise self._credential.unreadable_file_error()
         self._raise_if_login_must_wait(files)
         return files
 
@@ -633,10 +615,7 @@ class Login:
         except LoginRefused as error:
             raise self._record_denial(files, error) from None
         try:
-            if hvac_login := _HVAC_LOGINS.get(self._auth.key):
-                answer = hvac_login(self._http.api(), self._auth.mount, body)["auth"]
-            else:
-                answer = self._http.post(login_path(self._auth), "", body)["auth"]
+            answer = self._http.post(login_path(self._auth), "", body)["auth"]
         except HttpError as error:
             refusal = self._error_for_failed_login(files, error)
             raise self._error_if_expired(files, refusal.message) or refusal from None
@@ -660,7 +639,7 @@ class Login:
         if error.status not in (requests.codes.bad_request, requests.codes.forbidden):
             hint = "is anything mounted there?" if error.not_found else ""
             return VaultUnreachable(f"the login at {auth_path} failed ({error.text})", hint=hint)
-        hint = f"check {' and '.join(self._credential.file_paths)}"
+        hint = f"check {' and '.join(self._auth.files)}"
         if error.forbidden:  # also the answer for a method that is not enabled
             hint += ", `vault.auth.mount` and `vault.namespace`"
         if method_hint := self._auth.refusal_hint(forbidden=error.forbidden):

@@ -50,8 +50,8 @@ class Roles:
         if "default_ttl" not in data:
             raise VaultRefused(Reason.MOUNT_MISSING, f"{role.mount}/ is not a database engine")
         self.require_role_in_bridge_namespace(role, retry=with_retries)
-        mount = self.effective_ttls(role.mount, f"roles/{role.role_name}", retry=with_retries)
-        return _role_ttls_capped_by_mount(mount, role, data)
+        api_path = f"{role.mount}/roles/{role.role_name}"
+        return self.capped_ttls(role, api_path, data, with_retries=with_retries)
 
     def require_role_in_bridge_namespace(self, role: Source, *, retry: bool) -> None:
         """Refuse a path that begins with a namespace: no custody token ends its leases (I10)."""
@@ -76,8 +76,17 @@ class Roles:
     ) -> RoleDocument:
         """Return the TTLs in a role's definition, capped by those of its mount."""
         mount, folder, name = api_path.rsplit("/", 2)
-        return _role_ttls_capped_by_mount(
-            self.effective_ttls(mount, f"{folder}/{name}", retry=with_retries), role, data
+        limits = self.effective_ttls(mount, f"{folder}/{name}", retry=with_retries)
+        try:
+            default_ttl, max_ttl = float(data["default_ttl"]), float(data["max_ttl"])
+        except (KeyError, TypeError, ValueError):
+            message = f"Vault's answer on the role of {role} is not understood"
+            raise VaultUnreachable(message) from None
+        max_ttl = min(filter(None, (max_ttl, limits.max_ttl)), default=VAULT_DEFAULT_MAX_TTL)
+        default_ttl = min(default_ttl or limits.default_ttl or VAULT_DEFAULT_MAX_TTL, max_ttl)
+        location = where_role_keeps_database_users(data)
+        return RoleDocument(
+            default_ttl, max_ttl, user_location=location.write() if location else ""
         )
 
     def find(self, role: Source, api_path: str, *, with_retries: bool) -> Json | None:
@@ -108,10 +117,6 @@ class Roles:
         methods = {str(key).upper() for operations in paths.values() for key in operations}
         return frozenset(methods & {"GET", "POST"})
 
-    def max_lease_ttl(self, mount: str, below: str) -> float:
-        """Read a mount's effective maximum lease TTL, also on OpenBao; 0 if that is not granted."""
-        return self.effective_ttls(mount, below).max_ttl
-
     def effective_ttls(self, mount: str, below: str, *, retry: bool = True) -> RoleDocument:
         """Read a mount's TTLs, or the server's where it has none; 0 for those that are not known.
 
@@ -139,18 +144,6 @@ class Roles:
 
 def _ttls_from_mount_tuning(tuning: Json) -> RoleDocument:
     return RoleDocument(float(tuning["default_lease_ttl"]), float(tuning["max_lease_ttl"]))
-
-
-def _role_ttls_capped_by_mount(mount: RoleDocument, role: Source, data: Json) -> RoleDocument:
-    try:
-        default_ttl, max_ttl = float(data["default_ttl"]), float(data["max_ttl"])
-    except (KeyError, TypeError, ValueError):
-        message = f"Vault's answer on the role of {role} is not understood"
-        raise VaultUnreachable(message) from None
-    max_ttl = min(filter(None, (max_ttl, mount.max_ttl)), default=VAULT_DEFAULT_MAX_TTL)
-    default_ttl = min(default_ttl or mount.default_ttl or VAULT_DEFAULT_MAX_TTL, max_ttl)
-    location = where_role_keeps_database_users(data)
-    return RoleDocument(default_ttl, max_ttl, user_location=location.write() if location else "")
 
 
 def _is_unknown_api_path(error: HttpError) -> bool:

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
+import random
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, TypeVar
-
-from tenacity import RetryCallState, Retrying, retry_if_exception, stop_after_attempt
-from tenacity.wait import wait_random_exponential
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
@@ -75,16 +73,15 @@ class Session:
     ) -> Any:
         call = partial(self._request, method, api_path, body, **options)
         request = f"{method} {api_path}"
-        if not retry:
-            return self._call_with_token(call, request)
-        retrying = Retrying(
-            retry=retry_if_exception(_is_retryable),
-            stop=_should_stop_retrying,
-            wait=_retry_delay,
-            sleep=self.http.cancellation.sleep,
-            reraise=True,
-        )
-        return retrying(self._call_with_token, call, request)
+        for attempt in range(READ_TRIES - 1 if retry else 0):
+            try:
+                return self._call_with_token(call, request)
+            except VaultUnreachable as error:
+                if error.hung or error.retry_after > MAX_RETRY_WAIT:
+                    raise
+                backoff = random.uniform(0.0, 0.1 * 2**attempt)  # noqa: S311 - it is no secret
+                self.http.cancellation.sleep(max(error.retry_after, backoff))
+        return self._call_with_token(call, request)
 
     def _request(
         self, method: str, api_path: str, body: Json | None, *, token: str, **options: Any
@@ -116,31 +113,23 @@ class Session:
         """Run a blocking call of the login so that it can be cancelled like a request."""
         return self.http.cancellation.run(call)
 
-    def _call_with_token(self, call: Callable[..., Any], request: str) -> Any:
-        try:
-            return self._call_with_relogin_if_token_dead(call, request)
-        except HttpError as error:
-            error.token_refused = error.forbidden and self.login.was_every_request_denied
-            raise
-
-    def _call_with_relogin_if_token_dead(self, call: Callable[..., Any], request: str) -> Any:
+    def _call_with_token(
+        self, call: Callable[..., Any], request: str, *, is_new_login: bool = False
+    ) -> Any:
+        """Make a call; if the token turns out to be dead, repeat it once after a new login."""
         token = self.token()
         try:
             return call(token=token)
         except HttpError as error:
-            if not (error.forbidden and self._is_token_dead(token, request)):
+            is_invalid = partial(self.login.is_token_invalid, token, request)
+            seems_dead = error.forbidden and self.run_cancellable(is_invalid)
+            if seems_dead and is_new_login:
+                self.login.record_lookup_forbidden()
+            if is_new_login or not seems_dead:
+                error.token_refused = error.forbidden and self.login.was_every_request_denied
                 raise
         self.login.forget(token)
-        token = self.token()
-        try:
-            return call(token=token)
-        except HttpError as error:
-            if error.forbidden and self._is_token_dead(token, request):
-                self.login.record_lookup_forbidden()
-            raise
-
-    def _is_token_dead(self, token: str, request: str) -> bool:
-        return self.run_cancellable(lambda: self.login.is_token_invalid(token, request))
+        return self._call_with_token(call, request, is_new_login=True)
 
 
 def data_of(answer: Any, key: str = "data") -> Json:
@@ -244,27 +233,3 @@ def error_for_response(
         )
     message = f"Vault answered {error.text} for {requested or source}"
     return VaultRefused(Reason.VAULT_REFUSED, message, hint=refusal_remedy(error))
-
-
-_backoff = wait_random_exponential(multiplier=0.1, max=1.0)
-
-
-def _is_retryable(error: BaseException) -> bool:
-    """Return whether to retry at once; not if the server hung until the timeout."""
-    return isinstance(error, VaultUnreachable) and not error.hung
-
-
-def _retry_after_header_seconds(state: RetryCallState) -> float:
-    """Return the seconds in the last answer's ``Retry-After``; 0 without one."""
-    error = state.outcome.exception() if state.outcome else None
-    return error.retry_after if isinstance(error, VaultUnreachable) else 0.0
-
-
-def _retry_delay(state: RetryCallState) -> float:
-    return max(_retry_after_header_seconds(state), _backoff(state))
-
-
-def _should_stop_retrying(state: RetryCallState) -> bool:
-    return _retry_after_header_seconds(state) > MAX_RETRY_WAIT or stop_after_attempt(READ_TRIES)(
-        state
-    )

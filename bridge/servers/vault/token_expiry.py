@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
 
@@ -103,11 +104,9 @@ def _restore_ttl(api: HvacAdapter, token: Json) -> None:
     """Give a token the TTL of an ordinary renewal again, but no less than it had."""
     for pause in _RESTORE_PAUSES:
         time.sleep(pause)
-        try:
+        with suppress(HttpError, VaultUnreachable):
             api.tokens.renew_self(increment=max(token["creation_ttl"], token["ttl"] + 1))
-        except (HttpError, VaultUnreachable):
-            continue
-        return
+            return
     raise TokenLeftLong(
         "the bridge's token may have been renewed to its maximum TTL, and was not set back",
         hint="a running bridge sets it back with its next renewal",

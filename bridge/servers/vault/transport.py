@@ -5,16 +5,15 @@ from __future__ import annotations
 import re
 import socket
 import time
+from functools import partial
 from typing import Any
 
 import requests
-from requests.adapters import HTTPAdapter
 from requests.cookies import extract_cookies_to_jar
-from urllib3.connection import HTTPConnection
-from urllib3.connectionpool import HTTPConnectionPool
 
 from bridge.errors import VaultUnreachable
 from bridge.model.configuration.settings import VaultSettings
+from bridge.servers.socket_adapter import SocketAdapter
 from bridge.servers.tls import (
     TlsAdapter,
     TlsProblem,
@@ -38,7 +37,8 @@ def open_session(settings: VaultSettings) -> requests.Session:
     """Return a session that ignores the environment. Reads the PEM files; raises ``OSError``."""
     session = _Session(base_url(settings))
     if settings.address.startswith(_UNIX):
-        session.mount("http://", _UnixAdapter(settings.address.removeprefix(_UNIX)))
+        path = settings.address.removeprefix(_UNIX)
+        session.mount("http://", SocketAdapter(partial(_open_unix_socket, path)))
         return session
     if settings.proxy:
         session.proxies = {"all": settings.proxy}
@@ -140,28 +140,12 @@ class _Session(requests.Session):
         return answer
 
 
-class _UnixConnection(HTTPConnection):
-    def __init__(self, *arguments: Any, socket_path: str, **options: Any) -> None:
-        super().__init__(*arguments, **options)
-        self._socket_path = socket_path
-
-    def connect(self) -> None:
-        self.sock = socket.socket(socket.AF_UNIX)
-        self.sock.settimeout(self.timeout)
-        self.sock.connect(self._socket_path)
-
-
-class _UnixPool(HTTPConnectionPool):
-    ConnectionCls = _UnixConnection
-
-
-class _UnixAdapter(HTTPAdapter):
-    def __init__(self, path: str) -> None:
-        super().__init__()
-        self._pool = _UnixPool("localhost", socket_path=path)
-
-    def get_connection_with_tls_context(self, *_: Any, **__: Any) -> HTTPConnectionPool:
-        return self._pool
-
-    def close(self) -> None:
-        self._pool.close()
+def _open_unix_socket(path: str, timeout: float) -> socket.socket:
+    connection = socket.socket(socket.AF_UNIX)
+    connection.settimeout(timeout)
+    try:
+        connection.connect(path)
+    except OSError:
+        connection.close()
+        raise
+    return connection

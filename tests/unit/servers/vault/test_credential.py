@@ -82,8 +82,8 @@ def test_an_empty_file_is_reported_and_nothing_is_sent(
 ) -> None:
     files.write(content, content)
     credential = files.credential(method)
-    assert not credential.read()
-    assert "first is empty" in str(credential.unreadable_file_error())
+    with pytest.raises(LoginRefused, match="first is empty"):
+        credential.read()
 
 
 @pytest.mark.parametrize("method", ["token", "wrapped"])
@@ -95,9 +95,9 @@ def test_a_malformed_token_is_reported_without_quoting_it(
     file = files.names[0 if method == "token" else 1]
     files.write(*([b"role-id"] if method == "wrapped" else []), content.encode())
     credential = files.credential(method)
-    assert not credential.read()
-    refusal = credential.unreadable_file_error()
-    assert isinstance(refusal, LoginRefused)
+    with pytest.raises(LoginRefused) as raised:
+        credential.read()
+    refusal = raised.value
     assert f"{file} holds more than a token" in str(refusal)
     assert _CANARY not in str(refusal)
 
@@ -109,8 +109,9 @@ def test_another_encoding_is_reported_and_nothing_is_sent(files, method, encodin
     role_id = [b"role-id"] if method in {"approle", "wrapped"} else []
     files.write(*role_id, f"{_CANARY}\r\n".encode(encoding))
     credential = files.credential(method)
-    assert not credential.read()
-    refusal = str(credential.unreadable_file_error())
+    with pytest.raises(LoginRefused) as raised:
+        credential.read()
+    refusal = str(raised.value)
     assert str(files.names[len(role_id)]) in refusal
     assert "save the file as UTF-8" in refusal
     assert _CANARY not in refusal
