@@ -43,34 +43,14 @@ SnapshotProvider = Callable[[Sequence[str]], Mapping[str, Any] | None]
 
 def query_health(instance: str, timeout: float = HEALTH_TIMEOUT) -> Health:
     """Query the health of an instance's local bridge; no answer means unhealthy."""
-    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-        connection.settimeout(timeout)
-        try:
-            connection.connect(_socket_address(instance))
-        except OSError:
-            return Health(healthy=False, message=f"no bridge of the instance {instance} runs here")
-        if not _is_same_user_or_root(connection):
-            return Health(
-                healthy=False,
-                message=f"another user answers for the instance {instance}: ask as the user that"
-                " runs the bridge",
-            )
-        try:
-            answer = _send_query(connection, _HEALTH_QUERY)
-            if not answer:
-                return Health(
-                    healthy=False,
-                    message=f"the bridge of the instance {instance} answers only its own user and"
-                    " root",
-                )
-            raw = json.loads(answer)
-            return Health(healthy=raw["healthy"] is True, message=str(raw["message"]))
-        except (OSError, ValueError, KeyError, TypeError):
-            return Health(
-                healthy=False,
-                message=f"the bridge of the instance {instance} gives no answer within"
-                f" {timeout:g} s",
-            )
+    try:
+        answer = _send_query(instance, [_HEALTH_QUERY], timeout)
+        return Health(healthy=answer["healthy"] is True, message=str(answer["message"]))
+    except _NotAnswered as error:
+        return Health(healthy=False, message=str(error))
+    except (OSError, ValueError, KeyError, TypeError):
+        message = f"the bridge of the instance {instance} gives no answer within {timeout:g} s"
+        return Health(healthy=False, message=message)
 
 
 def query_vault_snapshot(
@@ -84,15 +64,10 @@ def query_vault_snapshot(
     Returns:
         The view as JSON values; None if no bridge runs here, or if it has none.
     """
-    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-        connection.settimeout(timeout)
-        try:
-            connection.connect(_socket_address(instance))
-            if not _is_same_user_or_root(connection):
-                return None
-            return json.loads(_send_query(connection, _VAULT_SNAPSHOT_QUERY, *refresh) or "null")
-        except (OSError, ValueError):
-            return None
+    try:
+        return _send_query(instance, [_VAULT_SNAPSHOT_QUERY, *refresh], timeout)
+    except (OSError, ValueError):
+        return None
 
 
 @contextmanager
@@ -169,17 +144,29 @@ def _answer_client(
         connection.sendall(json.dumps(answer).encode() + b"\n")
 
 
-def _send_query(connection: socket.socket, *query: str) -> str:
-    """Send a query and return the whole answer; empty if the other side closes at once.
+class _NotAnswered(OSError):
+    """No bridge of this user answers; the message says why."""
 
-    Raises:
-        OSError: No answer comes in time.
-    """
-    with suppress(ConnectionError):  # the bridge does not read an unauthorized client's query
-        connection.sendall(json.dumps(query).encode() + b"\n")
-        with connection.makefile() as answer:
-            return answer.read(_LONGEST_ANSWER)
-    return ""
+
+def _send_query(instance: str, query: Sequence[str], timeout: float) -> Any:
+    """Return a local bridge's answer. Raises ``OSError``, and ``ValueError`` for a garbled one."""
+    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+        connection.settimeout(timeout)
+        try:
+            connection.connect(_socket_address(instance))
+        except OSError:
+            raise _NotAnswered(f"no bridge of the instance {instance} runs here") from None
+        if not _is_same_user_or_root(connection):
+            raise _NotAnswered(
+                f"another user answers for the instance {instance}: ask as the user that runs the"
+                " bridge"
+            )
+        # The bridge does not read an unauthorized client's query.
+        with suppress(ConnectionError), connection.makefile() as stream:
+            connection.sendall(json.dumps(query).encode() + b"\n")
+            if answer := stream.read(_LONGEST_ANSWER):
+                return json.loads(answer)
+    raise _NotAnswered(f"the bridge of the instance {instance} answers only its own user and root")
 
 
 def _is_same_user_or_root(connection: socket.socket) -> bool:

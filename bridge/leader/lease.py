@@ -85,6 +85,7 @@ class LeaderLease:
     ) -> None:
         self._swarm = swarm
         self._instance = instance
+        self._base_labels = {f"{PREFIX}instance": instance}
         self._ttl = ttl
         self._clock = clock
         process, container = unique_id_of_this_process(), this_container()
@@ -197,7 +198,7 @@ class LeaderLease:
             config = self._swarm.config(leader_lease_config_name(self._instance))
             holder = _parse_lease_holder(config)
             if config is not None and holder and self.is_held_by(holder):
-                self._swarm.set_config_labels(config, self._labels())
+                self._swarm.set_config_labels(config, self._base_labels)
 
     def _write_lease_with_retries(self) -> bool:
         """Write the lease as ours; try again if another bridge wrote it in between.
@@ -241,7 +242,7 @@ class LeaderLease:
         if not is_only_removed and (holder is None or not self.is_held_by(holder)):
             self.takeovers += 1  # before the write, which may land without an answer
         holding = replace(self._me, at=timestamp(time.time()), watch_period=self.watch_period)
-        labels = self._labels() | {HOLDER_LABEL: holding.write()}
+        labels = self._base_labels | {HOLDER_LABEL: holding.write()}
         labels |= {VAULT_ERRORS_LABEL: self._report} if self._report else {}
         if config is None:
             self._swarm.create_config(
@@ -278,9 +279,6 @@ class LeaderLease:
                 self._me.process
             )
         return task_has_finished(self._swarm.tasks(), holder.container)
-
-    def _labels(self) -> dict[str, str]:
-        return {f"{PREFIX}instance": self._instance}
 
 
 def read_lease_holder(swarm: Swarm, instance: str) -> LeaderLeaseHolder | None:

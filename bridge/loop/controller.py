@@ -32,14 +32,14 @@ from bridge.decide.next_cycle.cadence import (
     pause_after_cycle,
     pause_after_error,
 )
-from bridge.errors import ELECTION_ERRORS, BridgeError, Cancelled, Exit, PlanDiffers, VaultError
+from bridge.errors import ELECTION_ERRORS, BridgeError, Cancelled, Exit, VaultError
 from bridge.evidence.auditor import PendingEvidence
 from bridge.health.endpoint import query_vault_snapshot
 from bridge.health.heartbeat import Heartbeat
 from bridge.loop.outage import LastSwarmRead
 from bridge.loop.reconcile import CycleResult, Reconciler
 from bridge.loop.wiring import Wiring
-from bridge.model.cycle.leadership import LEADER_LEASE_TTL
+from bridge.model.cycle.leadership import LEADER_LEASE_TTL, leader_lease_config_name
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
@@ -51,7 +51,8 @@ from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.labels import source_label
 from bridge.model.versions.source import Source
-from bridge.observe.swarm.events import Event, EventListener, is_leader_lease_event
+from bridge.observe.swarm.cache import Json
+from bridge.observe.swarm.events import EventListener
 from bridge.report.log.changes import LifecycleLog
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import add_instance_and_bridge_to_logs, logger
@@ -383,7 +384,7 @@ class Loop:
             # before a rollout is started and abandoned
             _require_known_secret_names(selection, *self.plan())
         if reviewed:
-            self._restrict_to_reviewed_plan(reviewed)
+            self._reconciler.restrict_to_reviewed(reviewed, self._pause)
         with self.listening(), self._reconciler.watching(self._wakeup.wake):
             # Most of a timeout is left for the work that the first decision may find.
             self._reconciler.let_next_cycle_wait_for_vault(inf if timeout is None else timeout / 10)
@@ -429,32 +430,6 @@ class Loop:
         if self._interval_is_auto and step.leader and not step.plan.finished:
             labels = [source_label(source) for source in step.world.vault.paths]
             query_vault_snapshot(self._desired.instance, labels, LEADER_REFRESH_TIMEOUT)
-
-    def _restrict_to_reviewed_plan(self, reviewed: PlanFile) -> None:
-        """Verify that the reviewed plan matches the due changes, and allow no others from now on.
-
-        Raises ``PlanDiffers``. This bridge becomes the leader before it reads the servers, so that
-        no other bridge acts in between.
-        """
-        from bridge.model.cycle.plan_file import PlanFile  # noqa: PLC0415 - only for plans
-
-        if not self.try_to_lead():
-            raise PlanDiffers(
-                f"the bridge on {self.leader} leads, and carries out changes as it finds them",
-                hint="stop it, then make a new plan and carry that out",
-            )
-        desired, forecast = self._desired, self._reconciler.forecast(*self.plan())
-        at = timestamp(self._clock())
-        due = PlanFile.of(desired.instance, desired.digest, at, forecast.changes)
-        differences = reviewed.differences(due)
-        if differences:
-            listed = "".join(f"\n  {line}" for line in differences)
-            raise PlanDiffers(
-                f"the plan of {reviewed.at} is not carried out, since it differs from what is due"
-                f" now:{listed}\nReview a new one: `vault-bridge plan --out FILE`. If this plan was"
-                " interrupted, the new one has what is left."
-            )
-        self._reconciler.restrict_to_reviewed(reviewed)
 
     def _require_same_configuration(self, step: CycleResult) -> None:
         """Raise ``LeaderConfigurationDiffers`` if the leader has a different configuration."""
@@ -543,9 +518,12 @@ class Loop:
         )
         return listener.listening()
 
-    def _should_event_wake_loop(self, event: Event) -> bool:
+    def _should_event_wake_loop(self, event: Json) -> bool:
         """Return whether an event should wake the loop; the leader's own heartbeats do not."""
-        return not (self.leads and is_leader_lease_event(event, self._desired.instance))
+        attributes = (event.get("Actor") or {}).get("Attributes") or {}
+        lease_name = leader_lease_config_name(self._desired.instance)
+        is_heartbeat = event.get("Type") == "config" and attributes.get("name") == lease_name
+        return not (self.leads and is_heartbeat)
 
 
 def _require_known_secret_names(selection: SecretSelection, world: World, plan: Plan) -> None:

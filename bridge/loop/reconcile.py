@@ -19,7 +19,7 @@ from bridge.decide.status.unchecked import (
     with_reasons_for_skipped_precheck,
 )
 from bridge.decide.versions.docker_names import FieldNames
-from bridge.errors import Cancelled, SwarmError
+from bridge.errors import Cancelled, PlanDiffers, SwarmError
 from bridge.evidence.auditor import Auditor, PendingEvidence
 from bridge.evidence.records import RecordAuthor
 from bridge.leader.lease import read_lease_holder
@@ -36,6 +36,7 @@ from bridge.model.cycle.plan import Plan, has_writes_besides_renewals
 from bridge.model.cycle.world import World
 from bridge.model.reporting.events import Event
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import timestamp
 from bridge.observe.swarm.cache import SwarmCache
 from bridge.observe.swarm.own_writes import CacheInvalidatingSwarm
 from bridge.observe.vault.requests import read_kv_version_metadata
@@ -49,7 +50,6 @@ from bridge.servers.label_writes import store_refused_writes, update_state_confi
 from bridge.servers.vault.background import BackgroundWrites
 
 if TYPE_CHECKING:
-    from bridge.model.cycle.changes import Forecast
     from bridge.model.cycle.plan_file import PlanFile
 
 
@@ -230,14 +230,32 @@ class Reconciler:
                 self.memory = replace(self.memory, values=values)
         return self._planning.decide(resolved, world, self.memory)
 
-    def forecast(self, world: World, plan: Plan) -> Forecast:
-        """Return all changes that a plan leads to, including those that later cycles will make."""
+    def restrict_to_reviewed(self, reviewed: PlanFile, pause: Callable[[float], object]) -> None:
+        """Verify that the reviewed plan matches the due changes, and allow no others from now on.
+
+        Raises ``PlanDiffers``. This bridge becomes the leader before it reads the servers, so that
+        no other bridge acts in between.
+        """
         from bridge.decide.preview.forecast import forecast_changes  # noqa: PLC0415 - only for plans
+        from bridge.model.cycle.plan_file import PlanFile  # noqa: PLC0415 - only for plans
 
-        return forecast_changes(self._desired, world, plan, self.memory, self._clock())
-
-    def restrict_to_reviewed(self, reviewed: PlanFile) -> None:
-        """Restrict all further changes to those in a reviewed plan."""
+        if not self.try_to_lead():
+            raise PlanDiffers(
+                f"the bridge on {self._wiring.lead.leader} leads, and carries out changes as it"
+                " finds them",
+                hint="stop it, then make a new plan and carry that out",
+            )
+        world, plan = self.plan(pause)
+        desired, now = self._desired, self._clock()
+        forecast = forecast_changes(desired, world, plan, self.memory, now)
+        due = PlanFile.of(desired.instance, desired.digest, timestamp(now), forecast.changes)
+        if differences := reviewed.differences(due):
+            listed = "".join(f"\n  {line}" for line in differences)
+            raise PlanDiffers(
+                f"the plan of {reviewed.at} is not carried out, since it differs from what is due"
+                f" now:{listed}\nReview a new one: `vault-bridge plan --out FILE`. If this plan was"
+                " interrupted, the new one has what is left."
+            )
         self._reviewed, self._started_services = reviewed, set()
 
     def let_next_cycle_wait_for_vault(self, timeout: float) -> None:
@@ -327,11 +345,6 @@ class Reconciler:
         finally:
             self._update_memory(cycle, outcomes)
             self._auditor.finish_cycle()
-        if self._reviewed:
-            for outcome in outcomes:
-                may_have_been_sent = outcome.result in (Result.DONE, Result.UNKNOWN)
-                if may_have_been_sent and isinstance(outcome.action, RollService):
-                    self._started_services.add(outcome.action.service_id)
         return CycleResult(world, plan, outcomes)
 
     def _copy_new_labels_at_once(self, outcomes: Iterable[Outcome]) -> None:
@@ -341,7 +354,10 @@ class Reconciler:
         cycle may come much later. If no service uses the version, somebody who removes unused
         Docker secrets could remove it before then. Only a copy could then restore its labels.
         """
-        if any(map(_did_issue_credential_or_quarantine, outcomes)) and not self._must_not_act():
+        done = [outcome.action for outcome in outcomes if outcome.result == Result.DONE]
+        has_issued = any(isinstance(action, MintGeneration) for action in done)
+        has_set_aside = any(isinstance(a, Annotate) and a.quarantine_count > 0 for a in done)
+        if (has_issued or has_set_aside) and not self._must_not_act():
             with suppress(SwarmError, Cancelled):  # the next cycle, if any, reports it
                 self._applier.update_label_copies(
                     self.observer.swarm.read_changes(), self._must_not_act
@@ -395,6 +411,9 @@ class Reconciler:
         self._action_log.log_action(outcome)
         self._state_log.mark_as_logged(outcome)
         self._auditor.record_outcome(outcome)
+        may_have_been_sent = outcome.result in (Result.DONE, Result.UNKNOWN)
+        if self._reviewed and may_have_been_sent and isinstance(outcome.action, RollService):
+            self._started_services.add(outcome.action.service_id)
 
     def _with_reviewed_changes_only(self, cycle: PlannedCycle) -> PlannedCycle:
         """Return the cycle with its plan limited to the reviewed plan file, if there is one."""
@@ -443,10 +462,3 @@ class Reconciler:
         self.memory = self.memory.shifted(shift)
         self.observer.shift_times(shift)
         self._planning.clear_cache()
-
-
-def _did_issue_credential_or_quarantine(outcome: Outcome) -> bool:
-    """Return whether an action has stored a new credential, or has set a version aside."""
-    action = outcome.action
-    quarantines = isinstance(action, Annotate) and action.quarantine_count > 0
-    return outcome.result == Result.DONE and (quarantines or isinstance(action, MintGeneration))

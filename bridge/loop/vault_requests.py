@@ -14,8 +14,8 @@ after a restore.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
 
@@ -73,7 +73,6 @@ class VaultRequestHandler:
     ) -> None:
         self._desired = configuration.desired
         self._wiring = wiring
-        self._vault = wiring.vault
         self._clock = clock
         self._log = log
         self._path: KvPath | None = None
@@ -84,15 +83,13 @@ class VaultRequestHandler:
             self._path = KvPath(vault.namespace, vault.requests.mount, request_path)
             self._watcher = RequestPathWatcher(
                 self._path,
-                self._vault,
-                lambda: self._vault.for_thread(wiring.cancellation.for_background_thread()),
+                self._wiring.vault,
+                lambda: self._wiring.vault.for_thread(wiring.cancellation.for_background_thread()),
             )
 
-    @contextmanager
-    def watching(self, wake: Callable[[], object]) -> Iterator[None]:
+    def watching(self, wake: Callable[[], object]) -> AbstractContextManager[None]:
         """Poll the request path in a thread until the block exits."""
-        with self._watcher.watching(wake) if self._watcher else nullcontext():
-            yield
+        return self._watcher.watching(wake) if self._watcher else nullcontext()
 
     def pause(self) -> None:
         """Stop polling for requests, because another bridge leads.
@@ -180,8 +177,8 @@ class VaultRequestHandler:
 
     def _new_request_log(self, path: KvPath) -> RequestLog:
         """Return a new log of answered requests; requests already in ``path`` are skipped."""
-        now = current_vault_time(self._vault)
-        document = read_kv_version_metadata(self._vault, path)
+        now = current_vault_time(self._wiring.vault)
+        document = read_kv_version_metadata(self._wiring.vault, path)
         log = RequestLog(path=str(path), after=now)
         if not document.versions:
             return log
@@ -230,7 +227,7 @@ class VaultRequestHandler:
         answer = partial(self._build_answer, document, number)
         created = document.versions[number].created
         try:
-            version = self._vault.kv.read_version(path, number)
+            version = self._wiring.vault.kv.read_version(path, number)
         except VaultRefused as error:
             if error.reason != Reason.VERSION_DELETED:
                 raise
@@ -243,7 +240,7 @@ class VaultRequestHandler:
         origin = RequestOrigin(
             by=f"{VAULT_OPERATOR_PREFIX}{path} v{number}" + (f" ({writer})" if writer else ""),
             written=created,
-            read_versions=partial(read_kv_version_metadata, self._vault),
+            read_versions=partial(read_kv_version_metadata, self._wiring.vault),
         )
         operator = OperatorForVaultRequests(
             self._wiring.swarm, self._desired, view, origin, self._clock

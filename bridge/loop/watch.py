@@ -6,7 +6,7 @@ them in each period, because a renewal follows immediately.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
@@ -26,7 +26,6 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan, is_renewal
 from bridge.model.cycle.world import World
 from bridge.model.reasons import State
-from bridge.model.stored.leased import GenerationView
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.source import Source
@@ -75,14 +74,12 @@ class Observer:
             clock,
         )
         self._view = self._watcher.view()
-        self._namespace = settings.vault.namespace
         self._former_roles: tuple[Source, ...] = ()
         self._verifier = Verifier()
         self._rechecks = wiring.rechecks
         self._lookups = LeaseLookups(self._vault, self._desired.instance)
         self._max_rps = settings.vault.max_rps
         self._lookups_due = 0.0
-        self._generations: Mapping[str, GenerationView] = {}
         self._commands: set[tuple[str, object]] = set()
 
     @contextmanager
@@ -127,7 +124,7 @@ class Observer:
             refresh: The paths and roles that must be read again first.
         """
         view = self._watcher.vault_snapshot(timeout, refresh)
-        return replace(view, generations=self._generations) if view else None
+        return replace(view, generations=self._view.generations) if view else None
 
     @property
     def next_read_at(self) -> float:
@@ -172,7 +169,7 @@ class Observer:
             self._lookups.forget(v.id for v in swarm.versions if v.identity.source in sources)
         if self._watcher.take_lookups_requested() or now >= self._lookups_due:
             pause = self._watcher.reserve_lookups_and_get_period(
-                REQUESTS_PER_LOOKUP * len(self._generations)
+                REQUESTS_PER_LOOKUP * len(self._view.generations)
             )
             self._lookups.drop_stale_answers(self._max_rps * pause * LOOKUP_SHARE_OF_RPS)
             self._lookups_due = now + pause
@@ -181,8 +178,7 @@ class Observer:
         if urgent_lookup_at is not None:
             self._lookups_due = min(self._lookups_due, urgent_lookup_at)
             self._watcher.retry_within(urgent_lookup_at - self._clock())
-        self._generations = self._lookups.views
-        self._view = view = replace(view, generations=self._generations, triggered=triggered)
+        self._view = view = replace(view, generations=self._lookups.views, triggered=triggered)
         refused = self._rechecks.refusals(self._desired.secrets, swarm.versions)
         return World(view, swarm, self._verifier.results(), refused_logins=refused), resolved
 
@@ -258,7 +254,7 @@ class Observer:
             The view of Vault, and the configuration with trees and labels expanded into secrets.
         """
         view, resolved = world.vault, resolve_trees_and_labels(self._configured, world)
-        roles = former_roles_to_read(resolved.desired, world.swarm, self._namespace)
+        roles = former_roles_to_read(resolved.desired, world.swarm, self._vault.namespace)
         roles_changed = roles != self._former_roles
         self._former_roles = roles
         if self._configured.trees or roles_changed:

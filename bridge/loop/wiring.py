@@ -50,13 +50,14 @@ class Wiring:
         self.rechecks = rechecks or PeriodicLoginChecks()
         settings, desired = configuration.settings, configuration.desired
         self.cancellation = Cancellation()
-        work = self.cancellation.with_condition(lambda: not self.lead.renew_if_due())
-        self.cycle_cancellation = work
+        self.cycle_cancellation = self.cancellation.with_condition(
+            lambda: not self.lead.renew_if_due()
+        )
         self.vault = vault or Vault(settings.vault)
-        self.vault.set_cancellation(work)
+        self.vault.set_cancellation(self.cycle_cancellation)
         self.vault.is_urgent = True  # no cycle waits behind polls, or behind writes of the status
         self._owns_vault = vault is None
-        self.swarm = swarm or Swarm(settings.docker, work)
+        self.swarm = swarm or Swarm(settings.docker, self.cycle_cancellation)
         renewal = self.cancellation.with_condition(lambda: self.lease.lapsed, hasty=True)
         self._lease_connection = swarm or Swarm(settings.docker, renewal)
         self.lease = LeaderLease(

@@ -23,16 +23,13 @@ partial read misses a change, an action is late, but never wrong.
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from functools import cached_property
 from math import ceil, inf
-from typing import Any
+from typing import Any, TypeVar, cast
 
 from bridge.model.configuration.desired import Rollout
-from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, UPDATE_IN_PROGRESS, Service, Task
-from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
@@ -56,7 +53,7 @@ each."""
 MAX_SHARE_OF_SERVICES_READ_BY_ID, MAX_SHARE_OF_SECRETS_READ_BY_ID = 1 / 4, 1 / 10
 """In a large swarm, the shares of all objects above which listing everything is cheaper."""
 
-Event = Mapping[str, Any]
+Json = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
@@ -76,32 +73,18 @@ class SwarmObservation:
     indexes: Mapping[str, int]
     rollout: Rollout = field(default_factory=Rollout, kw_only=True)
 
-    @cached_property
-    def view_with_version_ids_and_kinds(self) -> SwarmView:
-        """The view that decisions are made on."""
-        return with_service_kinds(with_version_ids(self.view), self.rollout)
 
-
-@dataclass(frozen=True, kw_only=True, slots=True)
+@dataclass(kw_only=True, slots=True)
 class ObjectsToRefresh:
-    """The objects that a partial read refreshes; if there are none, no request is sent.
+    """The objects that the next read refreshes; if there are none, no request is sent.
 
     Attributes:
+        everything: Whether the next read must be a full one.
         services: Ids of the services to read again, with their tasks.
         secrets: Ids of the Docker secrets.
         config: Whether to read the state config again.
         nodes: Whether to confirm that no node has changed.
     """
-
-    services: frozenset[str] = frozenset()
-    secrets: frozenset[str] = frozenset()
-    config: bool = False
-    nodes: bool = False
-
-
-@dataclass(slots=True)
-class _OutdatedObjects:
-    """The objects that events have invalidated since the latest read began."""
 
     everything: bool = False
     services: set[str] = field(default_factory=set)
@@ -109,7 +92,7 @@ class _OutdatedObjects:
     config: bool = False
     nodes: bool = False
 
-    def invalidate_from_event(self, event: Event, instance: str) -> None:
+    def invalidate_from_event(self, event: Json, instance: str) -> None:
         """Invalidate the object that an event names, or everything if it is not understood."""
         try:
             kind, action, actor = event["Type"], event["Action"], event["Actor"]
@@ -165,7 +148,7 @@ class SwarmCache:
         self._recent: frozenset[str] = frozenset()
         self._recent_at = 0.0
         self._listening = False
-        self._outdated = _OutdatedObjects()
+        self._outdated = ObjectsToRefresh()
 
     # --- called by the listener's thread ----------------------------------------------------------
 
@@ -179,7 +162,7 @@ class SwarmCache:
         with self._lock:
             self._listening = False
 
-    def on_event(self, event: Event) -> None:
+    def on_event(self, event: Json) -> None:
         """Invalidate the object that an event names."""
         with self._lock:
             self._outdated.invalidate_from_event(event, self._instance)
@@ -234,7 +217,7 @@ class SwarmCache:
             now: Monotonic seconds.
         """
         with self._lock:
-            outdated, self._outdated = self._outdated, _OutdatedObjects()
+            outdated, self._outdated = self._outdated, ObjectsToRefresh()
             listening = self._listening
         observation, self._observation = self._observation, None
         if observation is None or outdated.everything or not listening:
@@ -246,14 +229,7 @@ class SwarmCache:
             outdated.services |= self._recent
             self._recent_at = now
         outdated.prefer_full_read_if_cheaper(observation.view)
-        if outdated.everything:
-            return None
-        return observation, ObjectsToRefresh(
-            services=frozenset(outdated.services),
-            secrets=frozenset(outdated.secrets),
-            config=outdated.config,
-            nodes=outdated.nodes,
-        )
+        return None if outdated.everything else (observation, outdated)
 
     def store(self, observation: SwarmObservation, now: float | None = None) -> None:
         """Store the observation of a finished read.
@@ -373,3 +349,34 @@ def is_service_in_steady_state(service: Service, tasks: Iterable[Task]) -> bool:
 def _referenced_secret_ids(service: Service, tasks: Iterable[Task]) -> frozenset[str]:
     """Return the ids of the Docker secrets that a service and its unfinished tasks refer to."""
     return service.secret_ids.union(*(task.secret_ids for task in tasks if task.unfinished))
+
+
+_T = TypeVar("_T")
+
+
+class ParseCache:
+    """The parsed objects of the latest full read, each with the fields that show a change."""
+
+    def __init__(self) -> None:
+        self._previous: dict[str, tuple[object, object]] = {}
+        self._current: dict[str, tuple[object, object]] = {}
+
+    def begin_read(self) -> None:
+        """Forget the objects that the latest read did not list."""
+        self._previous, self._current = self._current, {}
+
+    def cached(self, parse: Callable[[Json], _T]) -> Callable[[Json], _T]:
+        """Return ``parse`` with this cache before it."""
+
+        def parse_if_written(raw: Json) -> _T:
+            # The index alone can miss a change: a restored swarm uses indexes again, and the engine
+            # counts a service's tasks without a write.
+            desired_tasks = (raw.get("ServiceStatus") or {}).get("DesiredTasks")
+            stamp = raw["Version"]["Index"], raw.get("UpdatedAt"), desired_tasks
+            entry = self._previous.pop(raw["ID"], None)
+            if entry is None or entry[0] != stamp:
+                entry = stamp, parse(raw)
+            self._current[raw["ID"]] = entry
+            return cast("_T", entry[1])
+
+        return parse_if_written

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable, Generator, Mapping
-from typing import Any
+from collections.abc import Callable, Generator
 
 from bridge.errors import NotGranted, SwarmUnreachable
 from bridge.model.backoff import backoff_delay
-from bridge.model.cycle.leadership import leader_lease_config_name
-from bridge.model.reporting.events import Event as LogEvent
-from bridge.observe.swarm.cache import SwarmCache
+from bridge.model.reporting.events import Event
+from bridge.observe.swarm.cache import Json, SwarmCache
 from bridge.runtime.logs import describe_traceback, logger
 from bridge.runtime.wakeup import Wakeup
 from bridge.servers.swarm import Swarm
@@ -19,15 +17,6 @@ from bridge.servers.swarm import Swarm
 SHORTEST_PAUSE = 1.0
 LONGEST_PAUSE = 60.0
 """Longest pause in seconds before the stream is opened again."""
-
-Event = Mapping[str, Any]
-
-
-def is_leader_lease_event(event: Event, instance: str) -> bool:
-    """Return whether an event is a write of the leader's lease."""
-    attributes = (event.get("Actor") or {}).get("Attributes") or {}
-    name = leader_lease_config_name(instance)
-    return event.get("Type") == "config" and attributes.get("name") == name
 
 
 class EventListener:
@@ -44,7 +33,7 @@ class EventListener:
         self,
         connect: Callable[[], Swarm],
         wakeup: Wakeup,
-        is_relevant: Callable[[Event], bool],
+        is_relevant: Callable[[Json], bool],
         cache: SwarmCache,
     ) -> None:
         self._connect = connect
@@ -53,7 +42,6 @@ class EventListener:
         self._cache = cache
         self._finished = threading.Event()
         self._logged_error_type: type[Exception] | None = None
-        self._log = logger()
 
     @contextlib.contextmanager
     def listening(self) -> Generator[None]:
@@ -71,7 +59,7 @@ class EventListener:
                 opened = self._consume_stream()
             except Exception as error:  # noqa: BLE001 - without events, changes are seen late
                 if self._logged_error_type is not type(error):
-                    self._log.error(LogEvent.EVENTS_FAILED, error=describe_traceback(error))
+                    logger().error(Event.EVENTS_FAILED, error=describe_traceback(error))
                 self._logged_error_type = type(error)
                 opened = False
             tries = 1 if opened else tries + 1
@@ -98,7 +86,7 @@ class EventListener:
             # No read of the swarm would reveal this, so it is logged here, once.
             if self._logged_error_type is not NotGranted:
                 message = f"{error}; what others do is seen with the next look only"
-                self._log.warning(LogEvent.EVENTS_NOT_GRANTED, message=message)
+                logger().warning(Event.EVENTS_NOT_GRANTED, message=message)
             self._logged_error_type = NotGranted
         finally:
             self._cache.closed()

@@ -32,6 +32,7 @@ from bridge.model.stored.requests import (
 )
 from bridge.model.stored.vault_reads import READ, VaultRead
 from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
+from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.file_fields import secret_request_labels
 from bridge.model.swarm.fingerprint import (
     TemplateHashes,
@@ -67,6 +68,7 @@ from bridge.model.swarm.service import (
     Task,
     UpdateState,
 )
+from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.swarm.spec import parallelism_of
 from bridge.model.swarm.view import SwarmView, UnparsedObject
 from bridge.model.text.masking import mask_engine_text
@@ -80,8 +82,13 @@ from bridge.model.versions.labels import (
     require_known_layout,
 )
 from bridge.model.versions.names import state_config_name
-from bridge.observe.swarm.cache import MAX_SERVICES_READ_BY_ID, ObjectsToRefresh, SwarmObservation
-from bridge.observe.swarm.parsed import ParseCache
+from bridge.observe.swarm.cache import (
+    MAX_SERVICES_READ_BY_ID,
+    Json,
+    ObjectsToRefresh,
+    ParseCache,
+    SwarmObservation,
+)
 from bridge.servers.swarm import Swarm
 
 _NANO = 1_000_000_000
@@ -90,7 +97,6 @@ _DEFAULT_RESTART_DELAY = 5.0
 _MAX_READS = 3
 _TRUE = frozenset(("1", "t", "true"))
 
-Json = Mapping[str, Any]
 _T = TypeVar("_T")
 
 
@@ -113,7 +119,7 @@ def read_swarm_view(
         observation = observe_whole_swarm(swarm, instance, now)
         if not observation.view.is_inconsistent:
             break
-    return replace(observation, rollout=rollout or Rollout()).view_with_version_ids_and_kinds
+    return with_service_kinds(with_version_ids(observation.view), rollout or Rollout())
 
 
 def observe_whole_swarm(
@@ -280,7 +286,10 @@ def _refresh_secrets(
     swarm: Swarm, observation: SwarmObservation, ids: Collection[str], instance: str
 ) -> SwarmObservation | None:
     """Read some Docker secrets again, and drop those that no longer exist."""
-    raws = [raw for raw in (_secret_or_none(swarm, secret_id) for secret_id in sorted(ids)) if raw]
+    raws = []
+    for secret_id in sorted(ids):
+        with suppress(NotFound):
+            raws.append(swarm.secret(secret_id))
     after = dict(map(_id_and_index, raws))
     if _has_any_version_index_decreased(after, observation.indexes):
         return None
@@ -341,12 +350,6 @@ def _with_secrets_and_removed_versions(
 
 def _has_any_version_index_decreased(after: Mapping[str, int], before: Mapping[str, int]) -> bool:
     return any(index < before.get(key, 0) for key, index in after.items())
-
-
-def _secret_or_none(swarm: Swarm, secret_id: str) -> Json | None:
-    with suppress(NotFound):
-        return swarm.secret(secret_id)
-    return None
 
 
 def _with_refreshed_services(
@@ -508,7 +511,6 @@ def _parse_service(raw: Json) -> Service | None:
     if "ContainerSpec" not in (raw["Spec"].get("TaskTemplate") or {}):
         return None
     spec, status = raw["Spec"], raw.get("UpdateStatus") or {}
-    index = _version_index(raw)
     previous = raw.get("PreviousSpec") or {}
     mode = spec.get("Mode") or {}
     policy = spec["TaskTemplate"].get("RestartPolicy") or {}
@@ -520,7 +522,7 @@ def _parse_service(raw: Json) -> Service | None:
     return Service(
         id=_interned_string(raw["ID"]),
         name=_interned_string(spec["Name"]),
-        index=index,
+        index=_version_index(raw),
         kind=kind,
         references=tuple(_parse_secret_references(spec)),
         previous=frozenset(ref.secret_id for ref in _parse_secret_references(previous))

@@ -10,8 +10,7 @@ from math import inf
 from bridge.errors import NotFound, SwarmRefused
 from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.view import SwarmView
-from bridge.observe.swarm.cache import SwarmCache
-from bridge.observe.swarm.parsed import ParseCache
+from bridge.observe.swarm.cache import ParseCache, SwarmCache
 from bridge.observe.swarm.read import observe_whole_swarm, refresh_observation
 from bridge.runtime.clock import Clock
 from bridge.runtime.processes import this_container

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from math import inf
 
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.documents import Document, KvDocument, PathList, Unreadable
@@ -40,7 +41,6 @@ class VaultAnswers:
     def __init__(self, sources: Sequence[Source], hold_back: float = 0.0) -> None:
         self.down: Unreadable | None = None
         self.retry_after = 0.0
-        self._sources = sources
         self._followed = dict.fromkeys(sources, NOT_READ_YET)
         self._answers: dict[Source, Document | Unreadable] = {}
         self._sent_at: dict[Source, float] = {}
@@ -48,7 +48,7 @@ class VaultAnswers:
         self._awaited: set[Source] = set()
         self.hold_back = hold_back
         self._pending: dict[Source, tuple[Document | Unreadable, float]] = {}
-        self._release_at = _NEVER
+        self._release_at = inf
         self._latest_sent_at = 0.0
         self._failures = self._hung = 0
         self._cached_view: tuple[tuple[float, float | None], VaultView] | None = None
@@ -61,7 +61,7 @@ class VaultAnswers:
     @property
     def has_all_answers(self) -> bool:
         """Whether every source has an answer, or Vault as a whole is unavailable."""
-        return self.down is not None or len(self._answers) == len(self._sources)
+        return self.down is not None or len(self._answers) == len(self._followed)
 
     @property
     def extra_list_requests(self) -> int:
@@ -72,7 +72,7 @@ class VaultAnswers:
     def set_sources(self, sources: Sequence[Source]) -> None:
         """Change the sources; the answers for remaining ones are kept."""
         removed = self._followed.keys() - sources
-        self._sources, self._cached_view = sources, None
+        self._cached_view = None
         self._followed = dict.fromkeys(sources, NOT_READ_YET)
         for source in removed:
             self._answers.pop(source, None)
@@ -118,7 +118,7 @@ class VaultAnswers:
         # after as many failures in a row as there are paths. Any other error concerns only its own
         # path (I8).
         vault_is_down = (
-            not up or self._hung > MAX_TIMEOUTS_IN_A_ROW or self._failures >= len(self._sources)
+            not up or self._hung > MAX_TIMEOUTS_IN_A_ROW or self._failures >= len(self._followed)
         )
         if unavailable and vault_is_down:
             self.down, self._latest_sent_at = replace(unavailable[0], everywhere=True), started
@@ -133,7 +133,7 @@ class VaultAnswers:
     @property
     def release_at(self) -> float:
         """The time at which to call ``release``; infinity while nothing is held back."""
-        return self._release_at if self._pending else _NEVER
+        return self._release_at if self._pending else inf
 
     def release(self, now: float) -> bool:
         """Start using the held-back answers if they are due; return whether they were."""
@@ -145,7 +145,7 @@ class VaultAnswers:
         for source, (answer, sent_at) in self._pending.items():
             self._answers[source], self._sent_at[source] = answer, sent_at
         self._pending.clear()
-        self._release_at, self._cached_view = _NEVER, None
+        self._release_at, self._cached_view = inf, None
         return True
 
     @property
@@ -168,7 +168,7 @@ class VaultAnswers:
 
     def was_read_since(self, source: Source, since: float) -> bool:
         """Return whether the answer in use was requested since then, or the source is unwatched."""
-        return source not in self._followed or self._sent_at.get(source, -_NEVER) >= since
+        return source not in self._followed or self._sent_at.get(source, -inf) >= since
 
     def is_outdated(self, source: Source, started: float) -> bool:
         """Return whether a request sent at ``started`` predates a ``forget`` of the source."""
@@ -257,6 +257,3 @@ def _has_newer_version_or_more_paths(
     if not (isinstance(answer, KvDocument) and isinstance(before, KvDocument)):
         return False
     return answer.path_created == before.path_created and answer.current > before.current
-
-
-_NEVER = float("inf")

@@ -124,9 +124,7 @@ class LeaseLookups:
         outage = next(outages, None)
         down = Unknown(outage.reason, outage.message) if outage else None
         previous, self._views, failures = self._views, {}, 0
-        for version in swarm.versions:
-            if version.leased is None or not self._is_own_tracked_generation(version):
-                continue
+        for version in filter(self._is_own_tracked_generation, swarm.versions):
             view, now = previous.get(version.id), clock()
             if down:
                 view = GenerationView(now, down, down)
@@ -138,7 +136,10 @@ class LeaseLookups:
                     failures += 1
                     vault_is_down = failures >= MAX_TIMEOUTS_IN_A_ROW or not self._vault.is_up()
                     down = view.lease if vault_is_down else None
-            self._views[version.id] = self._with_last_known_expiry(version.id, view)
+            if isinstance(view.lease, Unknown):
+                last_known_expiry = self._expiries.get(version.id, 0.0)
+                view = replace(view, lease=replace(view.lease, expires_at=last_known_expiry))
+            self._views[version.id] = view
 
     def next_lookup_at(self, now: float) -> float | None:
         """Return the deadline for retrying unknown leases before they expire; None if none is."""
@@ -154,14 +155,6 @@ class LeaseLookups:
             key: expiry for key, expiry in self._expiries.items() if key in self._views
         }
         return min(times, default=None)
-
-    def _with_last_known_expiry(self, secret_id: str, view: GenerationView) -> GenerationView:
-        """Return the view with the lease's last known expiry, if Vault gave no answer for it."""
-        if not isinstance(view.lease, Unknown):
-            return view
-        return replace(
-            view, lease=replace(view.lease, expires_at=self._expiries.get(secret_id, 0.0))
-        )
 
     def _is_own_tracked_generation(self, version: SecretVersion) -> bool:
         leased = version.leased

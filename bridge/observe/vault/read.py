@@ -75,7 +75,7 @@ def read_unit(
     Args:
         with_retries: Whether to retry after transient errors.
     """
-    first, *_ = unit
+    first = unit.sources[0]
     if unit.folder is None:
         return {first: _read_source(vault, first, retry=with_retries)}
     try:
@@ -130,8 +130,7 @@ def look_up_generation(
             answer is about the same one.
     """
     leased = version.leased
-    if leased is None:
-        raise AssertionError("only generations are looked at")
+    assert leased  # noqa: S101 - only generations are looked up
     source = version.identity.source
     expires = source.invalidation == InvalidatedBy.EXPIRY
     if version.lease_role is None and not expires:
@@ -147,16 +146,10 @@ def look_up_generation(
             lambda: _look_up_certificate(vault, version, leased, now, polled)
         )
         return GenerationView(now, certificate, certificate)
-    lease = _look_up_lifetime(lambda: vault.leases.lease(leased.lease), now)
+    lease = _lookup_result_or_unknown(lambda: _look_up_lease(vault, leased, now))
     if isinstance(lease, Unknown):
         return GenerationView(now, lease, lease)
-
-    def is_ours(token: Json) -> bool:
-        return vault.leases.is_ours(
-            dict(token), custody_token_metadata(version.instance, version.secret)
-        )
-
-    custody = _look_up_lifetime(lambda: vault.leases.token(leased.accessor), now, is_ours)
+    custody = _lookup_result_or_unknown(lambda: _look_up_custody_token(vault, version, leased, now))
     return GenerationView(now, lease, custody)
 
 
@@ -182,16 +175,19 @@ def _look_up_certificate(
     return replace(life, revoked_issuer=kind_of(source).revoked_issuer(vault, source, leased) or "")
 
 
-def _look_up_lifetime(
-    fetch: Callable[[], Json | None], now: float, is_ours: Callable[[Json], bool] = lambda _: True
-) -> LookupResult:
-    def read() -> LookupResult:
-        raw = fetch()
-        if raw is None:
-            return Gone()
-        return replace(parse_lifetime(raw, now), foreign=not is_ours(raw))
+def _look_up_lease(vault: Vault, leased: Leased, now: float) -> LookupResult:
+    lease = vault.leases.lease(leased.lease)
+    return Gone() if lease is None else parse_lifetime(lease, now)
 
-    return _lookup_result_or_unknown(read)
+
+def _look_up_custody_token(
+    vault: Vault, version: SecretVersion, leased: Leased, now: float
+) -> LookupResult:
+    token = vault.leases.token(leased.accessor)
+    if token is None:
+        return Gone()
+    is_ours = vault.leases.is_ours(token, custody_token_metadata(version.instance, version.secret))
+    return replace(parse_lifetime(token, now), foreign=not is_ours)
 
 
 def _lookup_result_or_unknown(read: Callable[[], LookupResult]) -> LookupResult:

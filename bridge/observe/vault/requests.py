@@ -40,17 +40,6 @@ def read_kv_version_metadata(vault: Vault, path: Source) -> KvDocument:
         raise VaultUnreachable(f"Vault's answer for {path} is not understood") from None
 
 
-def _allows_immediate_reread(latest: KvDocument | VaultError | None) -> bool:
-    """Return whether the path may be read before its next poll or retry is due.
-
-    That is allowed after an outage. Otherwise a new version of a secret might be rolled out before
-    the retry finds the request to pause it.
-    """
-    if isinstance(latest, VaultUnreachable):
-        return not latest.retry_after
-    return not isinstance(latest, VaultError)
-
-
 class RequestPathWatcher:
     """Keeps the latest metadata of the request path; without ``watching`` it reads on demand.
 
@@ -84,7 +73,11 @@ class RequestPathWatcher:
             hangs = (
                 self._reading_since is not None and now - self._reading_since > FRESH_READ_TIMEOUT
             )
-            if fresh and not hangs and _allows_immediate_reread(self._latest):
+            # After an outage, the retry is not awaited: a new version of a secret might be rolled
+            # out before it finds the request to pause it.
+            is_outage = isinstance(self._latest, VaultUnreachable) and not self._latest.retry_after
+            may_read_now = is_outage or not isinstance(self._latest, VaultError)
+            if fresh and not hangs and may_read_now:
                 self._due = now
                 self._changed.notify_all()
                 self._changed.wait_for(lambda: self._latest_began >= now, FRESH_READ_TIMEOUT)

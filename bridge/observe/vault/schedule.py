@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Collection, Iterable, Sequence
+from math import inf
 
 from bridge.model.backoff import backoff_delay
 from bridge.model.vault.folder import ReadUnit
@@ -20,8 +21,6 @@ from bridge.model.versions.source import InvalidatedBy, Source
 
 LONGEST_PAUSE = 60.0
 """Seconds; the longest pause while Vault is unavailable, unless the period is longer."""
-
-_NEVER = float("inf")
 
 
 class VaultSchedule:
@@ -74,9 +73,9 @@ class VaultSchedule:
     def next_due_at(self) -> float:
         """Return when the next request is due; infinity while all units are being read."""
         if self.is_vault_unavailable:
-            return _NEVER if self._probing or not self._due else self.resumes_at
+            return inf if self._probing or not self._due else self.resumes_at
         first = self._index_of_unit_due_first()
-        return _NEVER if first is None else max(self._due[first], self._not_before)
+        return inf if first is None else max(self._due[first], self._not_before)
 
     def take_due_unit(self, now: float) -> ReadUnit | None:
         """Return the unit to read now, and mark it as being read; None if nothing is due."""
@@ -95,7 +94,7 @@ class VaultSchedule:
         return self._units[number]
 
     def _due_unit_indexes(self, numbers: Iterable[int], now: float) -> list[int]:
-        return [number for number in numbers if self._due.get(number, _NEVER) <= now]
+        return [number for number in numbers if self._due.get(number, inf) <= now]
 
     def record_answer(self, unit: ReadUnit, started: float, pause: float = 0.0) -> None:
         """Schedule a unit's next read after an answer.

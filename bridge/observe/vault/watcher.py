@@ -90,16 +90,13 @@ class VaultWatcher:
         self._session_for_thread = session_for_thread
         self._settings = settings
         self._clock = clock
-        self._log = logger()
 
         # The sources to read, grouped into one unit for each request.
-        self._sources = desired.sources
-        self._units = ReadUnits(self._sources)
+        self._units = ReadUnits(desired.sources)
         self._logins = 0  # the session's count when the grouping last changed
         units = self._units.units_at(clock.boot())
 
         # The pace, which leaves room for the listings of trees and the look-ups of leases.
-        self._max_rps = settings.vault.max_rps
         self._list_requests = 0
         self._lookups = 0
         self._pace = poll_periods_for(PollLoad.of(units), settings)
@@ -113,7 +110,7 @@ class VaultWatcher:
         self._rate_limited: Callable[[], list[str]] = getattr(vault, "take_rate_limited", list)
 
         # The answers.
-        self._answers = VaultAnswers(self._sources, _hold_back_seconds(self._pace.brisk))
+        self._answers = VaultAnswers(self._units.sources, _hold_back_seconds(self._pace.brisk))
         self._failing: set[Source] = set()  # the first source of each unit whose last read failed
         self._stale: set[Source] = set()  # callers wait until these are read after _fresh_from
         self._fresh_from = 0.0
@@ -202,11 +199,9 @@ class VaultWatcher:
         with self._changed:
             if not (self._active and self._threads_running):
                 return None
-            requests_in_time = timeout * self._max_rps * MAX_POLL_SHARE_OF_RPS
-            if self._schedule.count <= requests_in_time:
-                self._await_answers(self._sources, timeout)
-            else:
-                self._await_answers(refresh, timeout)
+            requests_in_time = timeout * self._settings.vault.max_rps * MAX_POLL_SHARE_OF_RPS
+            can_read_all = self._schedule.count <= requests_in_time
+            self._await_answers(self._units.sources if can_read_all else refresh, timeout)
         return self.view()
 
     def read_again(
@@ -233,7 +228,7 @@ class VaultWatcher:
         began = self._clock.boot()
         self._fresh_from = began
         # Keep the sources that another caller may still be waiting for.
-        self._stale = set(self._sources).intersection((*sources, *self._stale))
+        self._stale = set(self._units.sources).intersection((*sources, *self._stale))
         self._schedule.read_by(self._stale, began)
         self._changed.notify_all()
         while self._stale and not self._answers.down:
@@ -271,7 +266,7 @@ class VaultWatcher:
     def forget_all(self) -> None:
         """Drop all answers, and read everything at once."""
         with self._changed:
-            self._schedule.make_all_due(self._forget_answers(self._sources))
+            self._schedule.make_all_due(self._forget_answers(self._units.sources))
 
     def _forget_answers(self, forgotten: Sequence[Source]) -> float:
         """Mark the answers for these sources as missing; return the time on the boot clock."""
@@ -328,10 +323,9 @@ class VaultWatcher:
         """
         with self._changed:
             list_requests = self._answers.extra_list_requests
-            if sources == self._sources and list_requests == self._list_requests:
+            if sources == self._units.sources and list_requests == self._list_requests:
                 return False
-            new = set(sources).difference(self._sources)
-            self._sources = sources
+            new = set(sources).difference(self._units.sources)
             self._list_requests = list_requests
             self._units.set_sources(sources)
             self._answers.set_sources(sources)
@@ -393,7 +387,7 @@ class VaultWatcher:
             except Cancelled:
                 return
             except Exception as error:  # noqa: BLE001 - polling must survive any error
-                self._log.error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
+                logger().error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
                 finished.wait(FIRST_READ_WAKEUP_GAP)
         vault.disconnect()
 
@@ -415,7 +409,7 @@ class VaultWatcher:
                 if self._throttle.record_rate_limit(self._rate_limited(), now):
                     self._schedule.pause_until(now + PAUSE)
                     message = f"each path is read every {self.period:.0f}s for now"
-                    self._log.warning(Event.VAULT_THROTTLED, message=message)
+                    logger().warning(Event.VAULT_THROTTLED, message=message)
                 due = threading.TIMEOUT_MAX  # while paused, only ``resume`` resumes polling
                 if self._active:
                     due = self._schedule.next_due_at() + delay
@@ -451,9 +445,9 @@ class VaultWatcher:
                 # Log each error once, and not during an outage, which the cycle reports.
                 if str(error) != reported and not self._answers.down:
                     reported = str(error)
-                    self._log.warning(Event.TRIGGER_UNREADABLE, message=reported)
+                    logger().warning(Event.TRIGGER_UNREADABLE, message=reported)
             except Exception as error:  # noqa: BLE001 - polling must survive any error
-                self._log.error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
+                logger().error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
             else:
                 pause = max(trigger.PERIOD, self._throttle.min_poll_gap(self._clock.boot()))
                 reported = ""
@@ -462,11 +456,11 @@ class VaultWatcher:
     def _schedule_triggered_reads(self, writes: trigger.WritesToTriggerPath) -> None:
         """Schedule the reads that the trigger requests at once, the named paths first."""
         named = self._trigger_writes.with_rotated_roles(
-            trigger.sources_named_by(writes.names, self._sources)
+            trigger.sources_named_by(writes.names, self._units.sources)
         )
         with self._changed:
             now = self._clock.boot()
-            requested = self._sources if writes.everything else named
+            requested = self._units.sources if writes.everything else named
             self._schedule.read_by(requested, now, first=False)
             self._schedule.read_by(named, 0.0)  # the earliest due time goes first
             self._schedule.retry_by(now)
@@ -475,8 +469,8 @@ class VaultWatcher:
                 self._lookups_requested = True  # a role's leases may have been revoked
             self._trigger_writes.add(writes.created, requested, now)
             self._changed.notify_all()
-        self._log.info(
-            Event.TRIGGERED, message=f"reading {len(requested)} of {len(self._sources)} paths"
+        logger().info(
+            Event.TRIGGERED, message=f"reading {len(requested)} of {len(self._units.sources)} paths"
         )
         self._wake()
 
@@ -531,13 +525,12 @@ class VaultWatcher:
             enough = 1 if self.polls_slower_at_rest else 2
             if held_back_before < enough <= self._answers.held_back_count:
                 # A restore or a new policy? Read every path before the hold-back expires.
-                self._schedule.read_by(self._sources, now, first=False)
+                self._schedule.read_by(self._units.sources, now, first=False)
                 self._changed.notify_all()
         if not self._trigger_named.isdisjoint(unit):
             # Whoever wrote the trigger is waiting for this path, so nothing is held back.
             self._trigger_named.difference_update(unit)
-            if self._answers.release(inf):
-                is_news = True
+            is_news |= self._answers.release(inf)
         return is_news
 
     def _schedule_next_read(
@@ -553,7 +546,7 @@ class VaultWatcher:
                 self._answers.extra_list_requests,
                 self._schedule.count,
                 self._schedule.period,
-                self._max_rps,
+                self._settings.vault.max_rps,
             )
         self._schedule.record_answer(unit, started, pause)
         if retry_after:
