@@ -14,10 +14,13 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any, assert_never
 
 from bridge.apply.aliases import AliasSwitcher, IssuedCredentialValues
-from bridge.apply.content_dates import content_dates_of, has_only_earlier_values
+from bridge.apply.content_dates import (
+    content_dates_of,
+    version_that_introduced_content,
+    versions_replaced_by,
+)
 from bridge.apply.contents import (
     ContentComparer,
     FileContents,
@@ -32,8 +35,6 @@ from bridge.apply.key_labels import KeyLabeller
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.removal import SecretRemover
-from bridge.apply.replaced_versions import versions_replaced_by
-from bridge.apply.unchanged_since import version_that_introduced_content
 from bridge.apply.version_reader import version_reader
 from bridge.decide.versions.docker_names import FieldNames
 from bridge.errors import (
@@ -97,16 +98,16 @@ from bridge.model.versions.labels import (
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import describe_traceback
 from bridge.servers.label_writes import (
+    retry_on_conflict,
     update_state_config_if_exists,
     write_labels,
     write_state_config_labels,
 )
 from bridge.servers.rechecks import PeriodicLoginChecks
+from bridge.servers.swarm.calls import spec_name
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites, WriteStillRunning
-
-_MAX_UPDATE_ATTEMPTS = 3
 
 _MAX_RECORD_LENGTH = 32_000
 """Characters of the label ``fields``, enough for hundreds. Other Docker secrets keep copies of it.
@@ -168,10 +169,8 @@ class Applier:
         self._writes = writes or BackgroundWrites(vault)
         self._vault = vault
         self._read_version = version_reader(vault)
-        self._copies = SwarmWithLabelCopies(swarm, instance)
-        self._swarm = swarm = self._copies
+        self._swarm = SwarmWithLabelCopies(swarm, instance)
         self._instance = instance
-        self._read_swarm = read_swarm
         self._on_outcome = on_outcome
         self._clock = clock
         self._batches: dict[str, tuple[Annotate, ...]] = {}
@@ -180,16 +179,16 @@ class Applier:
         self._mirror_seconds = MIRROR_SECONDS
         self._mirror_deadline: float | None = None
         self._copy_retry_at: dict[str, float] = {}
-        self._remover = SecretRemover(swarm, instance=instance, read_swarm=read_swarm, clock=clock)
-        self.key_labeller = KeyLabeller(vault, swarm, clock)
+        self._remover = SecretRemover(
+            self._swarm, instance=instance, read_swarm=read_swarm, clock=clock
+        )
+        self.key_labeller = KeyLabeller(vault, self._swarm, clock)
         self.values = IssuedCredentialValues()
         self.field_names: FieldNames | None = None  # the loop sets it for each plan
-        self._switcher = AliasSwitcher(
-            vault, swarm, values=self.values, whole=whole, copies=self._copies
-        )
+        self._switcher = AliasSwitcher(vault, self._swarm, values=self.values, whole=whole)
         self._lease_manager = LeaseManager(
             vault,
-            swarm,
+            self._swarm,
             instance=instance,
             read_swarm=read_swarm,
             fence=fence,
@@ -208,13 +207,13 @@ class Applier:
         now = self._clock()
         self._copy_retry_at = {key: at for key, at in self._copy_retry_at.items() if at > now}
         with suppress(SwarmUnreachable, Cancelled):  # the next cycle, if any, reports it
-            for note in self._copies.plan_label_copy_updates(view):
+            for note in self._swarm.plan_label_copy_updates(view):
                 if stopping() or self._clock() >= now + COPY_SECONDS:
                     return
                 if backoff_key_of(note) in self._copy_retry_at:
                     continue
                 outcome = self._run_action_catching_errors(
-                    note, partial(self._copies.apply_label_copy_update, note)
+                    note, partial(self._swarm.apply_label_copy_update, note)
                 )
                 if outcome.result == Result.FAILED:
                     self._copy_retry_at[backoff_key_of(note)] = now + COPY_RETRY_DELAY
@@ -330,13 +329,11 @@ class Applier:
             case RollService():
                 return self._roll_service(action)
             case WakeUpdater():
-                return self._wake_swarm_updater_with_label(action)
+                return self._write_service(action)
             case SwitchAlias():
                 return self._switcher.switch(action)
             case NoteState():
                 return self._update_state_config(action)
-            case _:
-                assert_never(action)
 
     # --- actions ---------------------------------------------------------------------------------
 
@@ -406,7 +403,10 @@ class Applier:
         since = version_that_introduced_content(
             self._read_version, action, data, labels.get(SAME_BYTES)
         )
-        if since and SAME_BUT_FOR_NEWLINE in labels and has_only_earlier_values(dates, action):
+        repeats_values = (
+            dates and dates.unchanged and action.identity.created not in dates.files.values()
+        )
+        if since and repeats_values and SAME_BUT_FOR_NEWLINE in labels:
             since = replace(since, rotated=False)  # only a trailing newline is new
         if since:
             labels[CONTENT_ORIGIN] = since.write()
@@ -433,17 +433,15 @@ class Applier:
         The action is done if the existing Docker secret is this version with this content. It is
         refused if only the content differs. Otherwise the next cycle decides again.
         """
-        existing = [
-            s
-            for s in self._swarm.secrets()
-            if _has_secret_name_ignoring_case(s, action.docker_name)
-        ]
-        labels = (existing[0]["Spec"].get("Labels") or {}) if existing else {}
+        name = action.docker_name.lower()  # Docker ignores the case
+        taken = (raw for raw in self._swarm.secrets() if str(spec_name(raw)).lower() == name)
+        existing = next(taken, None)
+        labels = (existing["Spec"].get("Labels") or {}) if existing else {}
         ours = origin_of(labels) == origin_of(action.labels)
         if not existing or not ours or labels.get(REMADE) != action.labels.get(REMADE):
             # The next read of the swarm shows who holds the name.
             return Outcome(action, Result.MOVED, f"the name {action.docker_name} is taken")
-        first = StoredFile(existing[0]["ID"], action.docker_name)
+        first = StoredFile(existing["ID"], action.docker_name)
         if not has_content(
             self._swarm, {labels.get(FILE, ""): first, **read_extra_files(labels)}, data
         ):
@@ -487,15 +485,9 @@ class Applier:
         self._batched_action_ids.update(map(id, records))
         return True
 
-    def _wake_swarm_updater_with_label(self, action: WakeUpdater) -> Outcome:
-        def change(spec: dict[str, Any]) -> dict[str, Any]:
-            return {**spec, "Labels": {**(spec.get("Labels") or {}), WOKEN: action.token}}
-
-        return self._write_service(action, change)
-
     def _roll_service(self, action: RollService) -> Outcome:
         if action.job_index is None:
-            return self._write_service(action, partial(spec_with_swaps, swaps=action.swaps))
+            return self._write_service(action)
 
         # A job gets one try, on the very state in which it had no task left to run.
         raw = self._swarm.service(action.service_id)
@@ -507,12 +499,8 @@ class Applier:
         self._swarm.update_service(action.service_id, action.job_index, spec)
         return Outcome(action, Result.DONE)
 
-    def _write_service(
-        self,
-        action: RollService | WakeUpdater,
-        change: Callable[[dict[str, Any]], dict[str, Any]],
-    ) -> Outcome:
-        """Apply ``change`` to a service's spec, and send the update as a compare-and-set.
+    def _write_service(self, action: RollService | WakeUpdater) -> Outcome:
+        """Give a service its new references, or the label that wakes Swarm's updater.
 
         Nothing is sent if the service's task template has changed since the plan was made. Other
         changes made since then, such as new labels or a new scale, are kept.
@@ -520,20 +508,22 @@ class Applier:
         If the service's tasks are never restarted, a new scale also prevents the update. A
         scheduler may just have started a run, which the update would restart.
         """
-        for attempt in range(_MAX_UPDATE_ATTEMPTS):
+
+        def read_and_write() -> Outcome:
             raw = self._swarm.service(action.service_id)
-            if fingerprint(raw["Spec"]) != action.template:
+            spec = raw["Spec"]
+            if fingerprint(spec) != action.template:
                 return Outcome(action, Result.MOVED, "the service was changed in the meantime")
-            spec = change(raw["Spec"])
-            if spec == raw["Spec"]:
+            if isinstance(action, RollService):
+                wanted = spec_with_swaps(spec, action.swaps)
+            else:
+                wanted = {**spec, "Labels": {**(spec.get("Labels") or {}), WOKEN: action.token}}
+            if wanted == spec:
                 return Outcome(action, Result.MOVED, "the service is there already")
-            try:
-                self._swarm.update_service(action.service_id, raw["Version"]["Index"], spec)
-                break
-            except OutOfSequence:
-                if attempt == _MAX_UPDATE_ATTEMPTS - 1:
-                    raise
-        return Outcome(action, Result.DONE)
+            self._swarm.update_service(action.service_id, raw["Version"]["Index"], wanted)
+            return Outcome(action, Result.DONE)
+
+        return retry_on_conflict(read_and_write)
 
     def _update_state_config(self, action: NoteState) -> Outcome:
         is_creation = not (action.put or action.drop)
@@ -568,22 +558,17 @@ def _rollout_records_by_secret(chains: Iterable[Chain]) -> dict[str, tuple[Annot
     )
 
 
+_REASONS = (
+    (DatabaseUnreachable, Reason.DATABASE_UNREACHABLE),
+    (VaultUnreachable, Reason.VAULT_UNREACHABLE),
+    (LoginRefused, Reason.LOGIN_REFUSED),
+    (SwarmRefused, Reason.SWARM_REFUSED),
+)
+
+
 def _failure_reason(error: BridgeError) -> Reason:
-    match error:
-        case VaultRefused():
-            return Reason(error.reason)
-        case DatabaseUnreachable():
-            return Reason.DATABASE_UNREACHABLE
-        case VaultUnreachable():
-            return Reason.VAULT_UNREACHABLE
-        case LoginRefused():
-            return Reason.LOGIN_REFUSED
-        case SwarmRefused():
-            return Reason.SWARM_REFUSED
-        case _:
-            return Reason.TRYING_AGAIN
-
-
-def _has_secret_name_ignoring_case(raw: dict[str, object], name: str) -> bool:
-    spec = raw.get("Spec")
-    return isinstance(spec, dict) and str(spec.get("Name")).lower() == name.lower()
+    if isinstance(error, VaultRefused):
+        return Reason(error.reason)
+    return next(
+        (reason for kind, reason in _REASONS if isinstance(error, kind)), Reason.TRYING_AGAIN
+    )

@@ -34,7 +34,6 @@ from bridge.model.versions.labels import (
     WOKEN,
 )
 from bridge.servers.label_writes import write_labels
-from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 
@@ -88,20 +87,18 @@ class AliasSwitcher:
     Args:
         whole: Returns a context manager. Code inside it gets some time to finish when the bridge is
             told to stop.
-        copies: Supplies the labels for a new alias: copies of versions' labels, and the labels
+        swarm: Also supplies the labels for a new alias: copies of versions' labels, and the labels
             that other tools had put on the former alias.
     """
 
     def __init__(
         self,
         vault: Vault,
-        swarm: WritableSwarm,
+        swarm: SwarmWithLabelCopies,
         *,
         values: IssuedCredentialValues,
         whole: Callable[[], AbstractContextManager[None]],
-        copies: SwarmWithLabelCopies | None = None,
     ) -> None:
-        self._copies = copies or SwarmWithLabelCopies(swarm, "")
         self._vault = vault
         self._swarm = swarm
         self._values = values
@@ -213,10 +210,10 @@ class AliasSwitcher:
             The file name of each alias that now belongs to the version, by the alias's id.
         """
         version = action.version
-        copies = self._copies.label_copies_for_alias(version)
-        others = self._copies.saved_labels_of_other_tools(version.secret)
+        copies = self._swarm.label_copies_for_alias(version)
+        others = self._swarm.saved_labels_of_other_tools(version.secret)
         for alias in action.removes:
-            others[alias.name] = self._copies.save_labels_of_other_tools(alias)
+            others[alias.name] = self._swarm.save_labels_of_other_tools(alias)
         for alias in action.removes:
             self._swarm.remove_secret(alias.id)
         for alias in action.relabels:

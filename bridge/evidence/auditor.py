@@ -15,7 +15,6 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from math import inf
-from typing import Protocol
 
 from bridge.errors import BridgeError
 from bridge.evidence.append_only import AppendOnlyFile
@@ -37,7 +36,7 @@ from bridge.evidence.records import (
     new_request_records,
     records_of_outcome,
 )
-from bridge.model.configuration.settings import AuditSettings, TransitKey
+from bridge.model.configuration.settings import AuditSettings
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import Plan, has_writes_besides_renewals, only_keeps_credentials_valid
@@ -48,6 +47,7 @@ from bridge.model.stored.audit_head import AUDIT, AuditHead
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.runtime.logs import Log
+from bridge.servers.vault.transit import Transit
 
 MAX_PENDING_RECORDS = 10_000
 """Most records that wait for a full disk; beyond that, the oldest are only in the log."""
@@ -66,13 +66,6 @@ The cycle waits for the answer, for up to 10 s if Vault hangs.
 """
 
 _TAIL_IS_LOST = "the state config was lost or is out of date, so the chain's end is not known"
-
-
-class Signer(Protocol):
-    """Vault's transit engine, as ``servers.vault.transit``."""
-
-    def sign(self, key: TransitKey, text: str) -> str:
-        """Return a signature of a text. Raises ``BridgeError``."""
 
 
 @dataclass(slots=True)
@@ -112,7 +105,7 @@ class Auditor:
         author: RecordAuthor,
         *,
         write_head: Callable[[dict[str, str]], object],
-        signer: Signer | None,
+        signer: Transit | None,
         log: Log,
         clock: Callable[[], float],
         pending_evidence: PendingEvidence | None = None,
@@ -158,7 +151,7 @@ class Auditor:
         """Continue from the head in the swarm, since another bridge may have led in between."""
         self._head = self._written = self._world = None
         self._introduced = False
-        self._drift.reset()
+        self._drift = DriftRecorder(self._author, self._clock)
 
     def begin_cycle(self, world: World, plan: Plan) -> Plan:
         """Start a cycle with ``observe``; return the part of the plan that may be carried out."""
@@ -222,14 +215,11 @@ class Auditor:
             return
         if not head.seq and not head.error:
             return
-        self._pending_evidence.offered.append(
-            head.hash
-        )  # the write may land even if its answer is lost
-        try:
+        # The write may land even if its answer is lost.
+        self._pending_evidence.offered.append(head.hash)
+        with suppress(BridgeError):  # the next cycle writes it
             self._write_head({AUDIT: head.write()})
-        except BridgeError:
-            return  # the next cycle writes it
-        self._written = head
+            self._written = head
 
     def _clear_evidence_errors_in_swarm(self) -> None:
         """Lift the hold for unwritable evidence, and the mark of a loss, if none is configured."""
@@ -334,32 +324,26 @@ class Auditor:
                 self._file.append(self._pending_evidence.lines[0])
                 self._pending_evidence.lines.popleft()
         except OSError as error:
-            self._note_write_error(error)
+            assert self._settings  # noqa: S101 - it has a file
+            cause = error.strerror or type(error).__name__
+            effect = "nothing is begun until they can" if self._settings.hold else "rotations go on"
+            message = f"records cannot be written to {self._settings.file} ({cause}); {effect}"
+            if message != self._pending_evidence.error:
+                self._pending_evidence.error = message
+                self._log.error(Event.AUDIT_UNWRITABLE, message=message)
             return
         if self._pending_evidence.error:
             self._pending_evidence.error = ""
             self._log.info(Event.AUDIT_WRITABLE)
-
-    def _note_write_error(self, error: OSError) -> None:
-        assert self._settings  # noqa: S101 - it has a file
-        path, cause = self._settings.file, error.strerror or type(error).__name__
-        consequence = (
-            "nothing is begun until they can" if self._settings.hold else "rotations go on"
-        )
-        message = f"records cannot be written to {path} ({cause}); {consequence}"
-        if message != self._pending_evidence.error:
-            self._pending_evidence.error = message
-            self._log.error(Event.AUDIT_UNWRITABLE, message=message)
 
     # --- signatures ------------------------------------------------------------------------------
 
     def _sign_hash_chain_if_due(self) -> None:
         """Have Vault sign the chain if enough records, or enough time, have passed."""
         transit = self._settings.transit if self._settings else None
-        signer = self._signer
         if (
             transit is None
-            or signer is None
+            or self._signer is None
             or self._head is None
             or self._head.seq == self._head.signed
         ):
@@ -376,7 +360,7 @@ class Auditor:
             return
         self._record_leadership()
         try:
-            signature = signer.sign(transit, self._head.hash)
+            signature = self._signer.sign(transit, self._head.hash)
         except BridgeError as error:
             self._sign_from = self._clock() + SIGN_RETRY
             if str(error) != self._signing_failed:
@@ -438,11 +422,7 @@ def plan_while_evidence_is_unwritable(plan: Plan, message: str, now: float) -> P
     renewals = tuple(chain for chain in plan.chains if only_keeps_credentials_valid(chain))
     hold = Hold(secret="", reason=Reason.AUDIT_UNWRITABLE, message=message)
     already_held = any(h.reason == hold.reason for h in plan.holds)
-    wake = (
-        now + WRITE_RETRY_SECONDS
-        if plan.wake_at is None
-        else min(plan.wake_at, now + WRITE_RETRY_SECONDS)
-    )
+    wake = min(inf if plan.wake_at is None else plan.wake_at, now + WRITE_RETRY_SECONDS)
     return replace(
         plan,
         chains=renewals,

@@ -56,12 +56,6 @@ class DriftRecorder:
         self._may_have_sent: dict[tuple[str, str], bool] = {}  # by service id and version id
         self._moving: dict[tuple[str, str], str] = {}
 
-    def reset(self) -> None:
-        """Drop all tracked state, since another bridge may have led in between."""
-        self._own_rolls.clear()
-        self._may_have_sent.clear()
-        self._moving.clear()
-
     def note_own_rollout(self, outcome: Outcome) -> None:
         """Note a rollout by this bridge, which has its own record and is not drift."""
         action = outcome.action
@@ -238,9 +232,8 @@ def _version_changes_of_service(
 ) -> Iterator[_ServiceVersionChange]:
     for secret in sorted(had.keys() | has.keys()):
         left, to = had.get(secret), has.get(secret)
-        if left == to or (left and to and left.id == to.id):
-            continue
-        yield _ServiceVersionChange(secret, service, left, to)
+        if left is None or to is None or left.id != to.id:
+            yield _ServiceVersionChange(secret, service, left, to)
 
 
 def _versions_in_service_spec(

@@ -11,7 +11,12 @@ from functools import cached_property
 from bridge.evidence.chain import Record
 from bridge.evidence.overlap import overlaps_from_records, versions_in_use_after
 from bridge.evidence.reader import record_time, task_counts_in
-from bridge.evidence.validity import ValidityByVersion, VersionValidity, is_failed_revocation
+from bridge.evidence.validity import (
+    CREATIONS,
+    ValidityByVersion,
+    VersionValidity,
+    is_failed_revocation,
+)
 from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.swarm.view import group_by_key
@@ -22,7 +27,6 @@ from bridge.model.versions.version_name import VersionName, display_name_of_vers
 
 _FAILURE_EVENTS = {Event.SET_ASIDE, Event.BLOCKED, Event.ROLLING_BACK}
 _BY_OTHERS = (Event.MOVED_BY_OTHERS, Event.STALE_DEPLOY, Event.RELEASE_ROLLED_BACK)
-_CREATIONS = {Event.MIRRORED, Event.ALREADY_MIRRORED, Event.MINTED, Event.ADOPTED}
 
 
 @dataclass(kw_only=True, slots=True)
@@ -130,14 +134,14 @@ class RecordedRotation:
             self.created = at
         if act == Event.ADOPTED:
             self.adopted = self.adopted or done
-        elif act in _CREATIONS and self.began is None:
+        elif act in CREATIONS and self.began is None:
             self.began = at
 
     def _add_docker_name(self, record: Record) -> None:
-        if record.get("act") == Event.ROLLING_BACK:
-            return  # it names the Docker secret that the service returns to
         name = str(record.get("docker_secret", ""))
-        if name and record.get("outcome") == "done" and name not in self.docker_names:
+        # A rollback names the Docker secret that the service returns to.
+        is_own = record.get("outcome") == "done" and record.get("act") != Event.ROLLING_BACK
+        if name and is_own and name not in self.docker_names:
             self.docker_names.append(name)
 
     def _add_content_date(self, record: Record) -> None:
@@ -416,7 +420,7 @@ def _mark_first_versions(rotations: Sequence[RecordedRotation], records: Iterabl
         rotation = by_name.get(str(record.get("rotation")))
         if _is_forget_command_record(record):
             has_version = False
-        elif rotation and record.get("act") in _CREATIONS and rotation.name not in created:
+        elif rotation and record.get("act") in CREATIONS and rotation.name not in created:
             created.add(rotation.name)
             has_predecessor = bool(rotation.formers) or (rotation.issued and rotation.version > 1)
             rotation.is_first_version = not (has_version or has_predecessor or rotation.adopted)
@@ -464,26 +468,20 @@ def _is_forget_command_record(record: Record) -> bool:
     )
 
 
-def _time_when_secret_became_unused(records: Iterable[Record]) -> float | None:
+def _time_when_secret_became_unused(records: Sequence[Record]) -> float | None:
     """Return since when no service has a secret, as the bridge saw it; None if one may have it."""
-    since: float | None = None
-    for record in records:
-        if record.get("act") == Event.MOVED_BY_OTHERS:
-            since = record_time(record) if record.get("unused") else None
-        elif record.get("act") == Event.ROLLING:
-            since = None
-    return since
+    moves = [r for r in records if r.get("act") in (Event.MOVED_BY_OTHERS, Event.ROLLING)]
+    return record_time(moves[-1]) if moves and moves[-1].get("unused") else None
 
 
-def _time_of_forget_command(records: Iterable[Record]) -> float | None:
+def _time_of_forget_command(records: Sequence[Record]) -> float | None:
     """Return since when the bridge keeps no version of a secret; None if it may have some."""
-    since: float | None = None
-    for record in records:
+    for record in reversed(records):
         if _is_forget_command_record(record):
-            since = record_time(record)
-        elif record.get("act") in _CREATIONS:
-            since = None
-    return since
+            return record_time(record)
+        if record.get("act") in CREATIONS:
+            break
+    return None
 
 
 def _requester_of(record: Record) -> Mapping[str, object]:

@@ -1,4 +1,4 @@
-"""Verifies Vault's signatures with exported public keys, without access to Vault."""
+"""Verifies Vault's signatures with exported public keys, without Vault. Slow to import."""
 
 from __future__ import annotations
 
@@ -7,13 +7,16 @@ import json
 import re
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
+from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
+from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from bridge.errors import BridgeError, Exit
 from bridge.evidence.chain import UnverifiableSignature
-
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 
 _RAW = 32
 _END = b"-----END PUBLIC KEY-----"
@@ -48,42 +51,31 @@ def signature_check_from_keys(content: bytes, name: str) -> Callable[[str, str],
             return "it is no signature of Vault"
         if any(_is_valid_signature(key, raw, text.encode()) for key in keys):
             return ""
-        _raise_if_key_version_is_missing(signature, versions, name)
-        return "it is not one of this key for this chain"
+        match = re.match(r"\w+:v([1-9]\d{0,8}):", signature)
+        if match is None or not versions or int(match[1]) in versions:
+            return "it is not one of this key for this chain"
+        missing = f"{name} lacks version {match[1]} of the key"
+        if int(match[1]) > max(versions):
+            raise UnverifiableSignature(f"{missing}, which is newer", hint="export the key again")
+        raise UnverifiableSignature(
+            f"{missing}, since Vault exports none below `min_decryption_version`",
+            hint="use an export from before that was raised",
+        )
 
     return check
 
 
-def _raise_if_key_version_is_missing(signature: str, versions: list[int], name: str) -> None:
-    """Raise ``UnverifiableSignature`` if the file lacks the key version that a signature names."""
-    match = re.match(r"\w+:v([1-9]\d{0,8}):", signature)
-    if match is None or not versions or int(match[1]) in versions:
-        return
-    missing = f"{name} lacks version {match[1]} of the key"
-    if int(match[1]) > max(versions):
-        raise UnverifiableSignature(f"{missing}, which is newer", hint="export the key again")
-    raise UnverifiableSignature(
-        f"{missing}, since Vault exports none below `min_decryption_version`",
-        hint="use an export from before that was raised",
-    )
-
-
 def _parse_public_keys(content: bytes, name: str) -> list[PublicKeyTypes]:
-    from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - slow import
-    from cryptography.hazmat.primitives.serialization import load_pem_public_key  # noqa: PLC0415
-
     with suppress(ValueError, KeyError, TypeError, AttributeError):  # it is no answer of Vault
         keys = json.loads(content)["data"]["keys"].values()
         content = "\n".join(str(key["public_key"]) for key in keys).encode()
-    try:
+    with suppress(ValueError):
         if _END in content:
             parts = content.split(_END)[:-1]
             return [load_pem_public_key(part + _END + b"\n") for part in parts]
         raws = [base64.b64decode(line, validate=True) for line in content.split()]
         if raws and all(len(raw) == _RAW for raw in raws):
             return [ed25519.Ed25519PublicKey.from_public_bytes(raw) for raw in raws]
-    except ValueError:
-        pass
     raise BadPublicKey(
         f"{name} holds no public key",
         hint="`vault read -format=json transit/keys/NAME` prints what is needed; PEM is read too",
@@ -91,15 +83,6 @@ def _parse_public_keys(content: bytes, name: str) -> list[PublicKeyTypes]:
 
 
 def _is_valid_signature(key: Any, signature: bytes, text: bytes) -> bool:
-    from cryptography.exceptions import InvalidSignature  # noqa: PLC0415 - slow import
-    from cryptography.hazmat.primitives import hashes  # noqa: PLC0415
-    from cryptography.hazmat.primitives.asymmetric import (  # noqa: PLC0415
-        ec,
-        ed25519,
-        padding,
-        rsa,
-    )
-
     try:
         match key:
             case ed25519.Ed25519PublicKey():

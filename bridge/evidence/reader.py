@@ -11,7 +11,7 @@ from itertools import islice
 from typing import Any
 
 from bridge.evidence.chain import EvidenceLine, Record, UnreadableLine, is_intact
-from bridge.model.text.times import parse_nanoseconds
+from bridge.model.text.times import parse_seconds_or_none
 
 _CHAIN_KEY = re.compile(r"""["'](?:seq|previous)\\*["']+\s*:""")
 """Marks a record in any wrapping, also as a string in a log shipper's JSON."""
@@ -183,7 +183,4 @@ def task_counts_in(record: Record) -> list[Record]:
 
 def record_time(record: Record) -> float | None:
     """Return when a record was made, seconds since the epoch; None if it does not say."""
-    try:
-        return parse_nanoseconds(str(record.get("at"))) / 1e9
-    except ValueError:
-        return None
+    return parse_seconds_or_none(str(record.get("at")))

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from math import inf
 from typing import Any
 
 from bridge.evidence.invalidation import credential_validity_fields
@@ -27,10 +28,9 @@ from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.requests import Approval, OperatorRequest, RotationRequest
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.text.times import parse_nanoseconds, timestamp
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import REQUESTED
-from bridge.model.versions.source import Identity
 from bridge.report.log.actions import ActionSubject, event_of, subjects_of
 
 RecordBody = dict[str, Any]
@@ -173,20 +173,17 @@ def _who_requested_action(
     action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...], world: World
 ) -> Mapping[str, object]:
     """Return who requested an action: an operator, a Vault version, a schedule, or the bridge."""
-    operator = _requesting_operator(action, subject, versions, world.swarm)
-    if operator is not None:
+    if operator := _requesting_operator(action, subject, versions, world.swarm):
         return operator
-    rotate_on = _rotation_request_causing_action(action, subject, versions)
-    if rotate_on is not None:
-        return _requester_fields_for_rotation_request(rotate_on)
+    if isinstance(action, MintGeneration):
+        if rotate_on := RotationRequest.read(action.labels.get(REQUESTED, "")):
+            return _requester_fields_for_rotation_request(rotate_on)
+    elif action.reason in _BY_VAULT:
+        version = next((m for m in versions if m.docker_name == subject.docker_secret), None)
+        return _requester_fields_for_vault_write(action, version, world)
     if action.reason in (Reason.STALE_DEPLOY, Reason.RELEASE_ROLLED_BACK):
         return {"kind": "others"}
-    if action.reason in _BY_TIME:
-        return {"kind": "schedule"}
-    identity = _identity_of_affected_version(action, subject, versions)
-    if identity and not identity.source.leased and action.reason in _BY_VAULT:
-        return _requester_fields_for_vault_write(identity, world)
-    return {"kind": "bridge"}
+    return {"kind": "schedule" if action.reason in _BY_TIME else "bridge"}
 
 
 def _requesting_operator(
@@ -215,8 +212,10 @@ def _requesting_operator(
     ):
         # An operator's `rotate` had the credential revoked at once.
         return operator_requester(revocation)
-    # An operator may have rolled back one service without the bridge, which only records it.
-    return _requester_of_docker_service_rollback(action)
+    if isinstance(action, Annotate) and action.rolled_back_at:
+        # An operator has rolled back one service without the bridge, which only records it.
+        return _requester_fields("docker service rollback", "", "", action.rolled_back_at)
+    return None
 
 
 def _operator_request_causing_version_change(
@@ -242,17 +241,6 @@ def _revocation_request(
     )
 
 
-def _rotation_request_causing_action(
-    action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...]
-) -> RotationRequest | None:
-    """Return the version of ``lease.rotate_on`` that an action answers or results from, if any."""
-    if isinstance(action, MintGeneration):
-        return RotationRequest.read(action.labels.get(REQUESTED, ""))
-    if action.reason not in _BY_VAULT:
-        return None
-    return next((m.requested for m in versions if m.docker_name == subject.docker_secret), None)
-
-
 def _requester_of_bridge_rollback_command(version: SecretVersion) -> Mapping[str, object] | None:
     rollback = VersionHistory(version).operator_rollback
     if rollback is None:
@@ -262,11 +250,6 @@ def _requester_of_bridge_rollback_command(version: SecretVersion) -> Mapping[str
         if version.operator_request
         else _requester_fields("rollback", "", rollback.why, rollback.at)
     )
-
-
-def _requester_of_docker_service_rollback(action: Action) -> Mapping[str, object] | None:
-    at = action.rolled_back_at if isinstance(action, Annotate) else ""
-    return _requester_fields("docker service rollback", "", "", at) if at else None
 
 
 def _who_approved_version(
@@ -280,17 +263,6 @@ def _who_approved_version(
     )
 
 
-def _identity_of_affected_version(
-    action: Action, subject: ActionSubject, versions: tuple[SecretVersion, ...]
-) -> Identity | None:
-    if isinstance(action, CreateSecret):
-        return action.identity
-    if isinstance(action, MintGeneration):
-        return None
-    identities = (m.identity for m in versions if m.docker_name == subject.docker_secret)
-    return next(identities, None)
-
-
 def _requester_fields_for_rotation_request(rotate_on: RotationRequest) -> Mapping[str, object]:
     fields: dict[str, object] = {
         "kind": "vault",
@@ -302,19 +274,26 @@ def _requester_fields_for_rotation_request(rotate_on: RotationRequest) -> Mappin
     return fields | ({"created_by": dict(rotate_on.by)} if rotate_on.by else {})
 
 
-def _requester_fields_for_vault_write(identity: Identity, world: World) -> Mapping[str, object]:
+def _requester_fields_for_vault_write(
+    action: Action, version: SecretVersion | None, world: World
+) -> Mapping[str, object]:
     """Return the version in Vault that caused an act, with its author if Vault reports one."""
-    document = world.vault.paths.get(identity.source)
+    if version and version.requested:
+        return _requester_fields_for_rotation_request(version.requested)
+    written = action if isinstance(action, CreateSecret) else version
+    if written is None or written.identity.source.leased:
+        return {"kind": "bridge"}
+    identity = written.identity
     fields: dict[str, object] = {
         "kind": "vault",
         "source": str(identity.source),
         "version": identity.version,
         "created": identity.created,
     }
-    if isinstance(document, KvDocument):
-        version = document.versions.get(identity.version)
-        by = dict(version.created_by) if version else {}
-        fields |= {"created_by": by} if by else {}
+    document = world.vault.paths.get(identity.source)
+    metadata = document.versions.get(identity.version) if isinstance(document, KvDocument) else None
+    if metadata and metadata.created_by:
+        fields["created_by"] = dict(metadata.created_by)
     return fields
 
 
@@ -419,7 +398,7 @@ def new_request_records(
     before = None if former is None else _operator_commands(former)
     for key, by in _operator_commands(view).items():
         new = (
-            _is_timestamp_after(str(by.get("at", "")), since)
+            parse_seconds(str(by.get("at", ""))) > parse_seconds(since, inf)
             if before is None
             else key not in before
         )
@@ -455,10 +434,3 @@ def _operator_commands(view: SwarmView) -> dict[tuple[str, object], Mapping[str,
         ),
     )
     return {(name, frozenset(by.items())): by for name, by in commands}
-
-
-def _is_timestamp_after(at: str, since: str) -> bool:
-    try:
-        return bool(since) and parse_nanoseconds(at) > parse_nanoseconds(since)
-    except ValueError:
-        return False

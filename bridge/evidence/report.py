@@ -10,7 +10,6 @@ from bridge.encode import csv_text, markdown, markdown_code
 from bridge.evidence.chain import ChainVerdict, Record
 from bridge.evidence.histories import RecordedRotation, SecretHistory, histories_of
 from bridge.evidence.reader import RecordFilter, record_time
-from bridge.evidence.validity import VersionValidity
 from bridge.model.text.times import duration_text, parse_seconds_or_none, timestamp
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.overlap import Overlap
@@ -38,6 +37,13 @@ COLUMNS = (
 
 TABLE_COLUMNS = ("seq", "at", "act", "secret", "version", "former", "service", "asked_by")
 """The columns of the table, which has to fit on a terminal."""
+
+
+_OTHER_REQUESTERS = {
+    "schedule": "the schedule",
+    "bridge": "the bridge itself",
+    "others": "others, without the bridge",
+}
 
 
 def row_of(record: Record, columns: Sequence[str] = COLUMNS) -> list[str]:
@@ -74,26 +80,14 @@ def describe_requester(
             by = asked_by.get("created_by")
             version = text(f"version {asked_by.get('version')} in Vault")
             if asked_by.get("through"):
-                version = _rotation_request_text(asked_by, text, code)
+                # A version of another path has requested a credential.
+                created = parse_seconds_or_none(str(asked_by.get("created", "")))
+                version = text(f"version {asked_by.get('version')} of {asked_by.get('source')}")
+                version += f" ({code(str(asked_by['through']))}) of {_timestamp_or_dash(created)}"
             writer = writer_of(by) if isinstance(by, Mapping) else ""
             return f"{version}, written by {text(writer)}" if writer else version
-        case "schedule":
-            return "the schedule"
-        case "bridge":
-            return "the bridge itself"
-        case "others":
-            return "others, without the bridge"
-        case _:
-            return ""
-
-
-def _rotation_request_text(
-    asked_by: Mapping[str, object], text: Callable[[str], str], code: Callable[[str], str]
-) -> str:
-    """Describe the version of another path that requested a credential, with its time."""
-    created = parse_seconds_or_none(str(asked_by.get("created", "")))
-    version = text(f"version {asked_by.get('version')} of {asked_by.get('source')}")
-    return f"{version} ({code(str(asked_by['through']))}) of {_timestamp_or_dash(created)}"
+        case kind:
+            return _OTHER_REQUESTERS.get(str(kind), "")
 
 
 # --- the page -------------------------------------------------------------------------------------
@@ -150,8 +144,7 @@ def page_of(report: AuditReport) -> str:
 def _markdown_lines(report: AuditReport) -> Iterator[str]:
     verdict, record_filter = report.verdict, report.wanted
     shown = [record for record in verdict.records if record_filter.matches(record)]
-    yield "# Rotations of secrets: evidence"
-    yield ""
+    yield "# Rotations of secrets: evidence\n"
     first, last = (shown[0].get("at"), shown[-1].get("at")) if shown else ("-", "-")
     span = markdown(f"{counted(len(shown), 'record')}, {first} to {last}")
     yield f"Made {timestamp(report.made)} from {span}. All times are UTC."
@@ -165,9 +158,7 @@ def _markdown_lines(report: AuditReport) -> Iterator[str]:
     yield from _summary_section(report, histories, in_period)
     yield from _integrity_section(report)
     yield from _secret_sections(report, histories, in_period)
-    yield ""
-    yield "## What this does not show"
-    yield ""
+    yield _heading("What this does not show")
     yield (
         "That a value was changed where it is used: an application may go on with what it has read."
         " That a former KV value was revoked: its `both valid` ends when the last service left it."
@@ -177,15 +168,16 @@ def _markdown_lines(report: AuditReport) -> Iterator[str]:
     )
 
 
+def _heading(title: str) -> str:
+    return f"\n## {title}\n"
+
+
 def _integrity_section(report: AuditReport) -> Iterator[str]:
     verdict = report.verdict
     records = counted(len(verdict.records), "record")
-    yield ""
-    yield "## Is the evidence whole?"
-    yield ""
+    yield _heading("Is the evidence whole?")
     if verdict.faults:
-        yield f"**No.** {counted(len(verdict.faults), 'fault')}:"
-        yield ""
+        yield f"**No.** {counted(len(verdict.faults), 'fault')}:\n"
         yield from (f"- {markdown(str(fault))}" for fault in verdict.faults)
     elif verdict.unverified:
         yield f"**Not verified.** There is no fault in the {records}, but:"
@@ -217,7 +209,7 @@ def _summary_section(
         rotation for secret_rotations in by_secret.values() for rotation in secret_rotations
     ]
     secrets = by_secret.keys() | report.limits.keys()
-    yield from ("", "## Summary", "")
+    yield _heading("Summary")
     yield f"- Evidence: {_integrity_text(report)}."
     if report.unrecorded_period:
         yield f"- **No records** {report.unrecorded_period}."
@@ -351,14 +343,11 @@ def _secret_section(
     Args:
         in_period: Names of the rotations that have records in the period.
     """
-    limit = report.limits.get(history.secret)
+    limit, since = report.limits.get(history.secret), report.wanted.since or 0.0
     shown = [(n, r) for n, r in enumerate(history.rotations) if r.name in in_period]
-    yield ""
-    yield f"## {markdown(history.secret)}"
-    yield ""
+    yield _heading(markdown(history.secret))
     policy = _max_age_policy_text(history.secret, report.limits)
     rotations = _rotations_in_period(history, in_period, report)
-    count = len(rotations)
     yield (
         f"{policy} "
         f"{_rotation_count_text(rotations)}.{_age_at_period_end_text(history, limit, report.end)}"
@@ -366,30 +355,18 @@ def _secret_section(
     rows = [(number, rotation) for number, rotation in shown if rotation.start is not None]
     for _, rotation in shown:
         yield from _uncounted_version_lines(rotation)
-    if len(rows) > count:
-        yield from ("", f"The table also has {len(rows) - count} that began before the period.")
+    if len(rows) > len(rotations):
+        yield from (
+            "",
+            f"The table also has {len(rows) - len(rotations)} that began before the period.",
+        )
     if rows:
-        yield ""
-        yield (
-            "| rotation | asked by | created in Vault | good everywhere | age of the one before"
-            " | both valid | outcome |"
-        )
-        yield "| --- | --- | --- | --- | --- | --- | --- |"
-    for number, rotation in rows:
-        cells = (
-            _rotation_cell(rotation),
-            describe_requester(rotation.asked_by, markdown, markdown_code) or "-",
-            _timestamp_or_dash(rotation.created),
-            _timestamp_or_dash(rotation.good),
-            _age_text(history.age_of_replaced_content(number), limit),
-            _overlap_text(rotation, history.overlaps_of(number)),
-            _rotation_outcome_text(rotation),
-        )
-        yield f"| {' | '.join(cells)} |"
+        yield _TABLE_HEAD
+    for number, _ in rows:
+        yield _table_row(history, number, limit)
     yield from _operator_command_lines(history, report.wanted.since)
-    yield from _titled_list_lines(
-        "Changes without the bridge:", _external_change_lines(history, report.wanted.since)
-    )
+    moves = (f"{timestamp(at)} {markdown(message)}" for at, message in history.moves if at >= since)
+    yield from _titled_list_lines("Changes without the bridge:", moves)
     failures = (
         *_failure_lines(history, shown),
         *_failed_revocation_lines(history, report.wanted.since),
@@ -397,6 +374,27 @@ def _secret_section(
     yield from _titled_list_lines(
         "Failures, and how they ended:", sorted(failures, key=_timestamp_at_line_start)
     )
+
+
+_TABLE_HEAD = """
+| rotation | asked by | created in Vault | good everywhere | age of the one before | both valid \
+| outcome |
+| --- | --- | --- | --- | --- | --- | --- |"""
+
+
+def _table_row(history: SecretHistory, number: int, limit: float | None) -> str:
+    rotation = history.rotations[number]
+    name, docker_name = markdown_code(rotation.name), rotation.version_names[0].docker_name
+    cells = (
+        f"{name} as {markdown(docker_name)}" if docker_name else name,
+        describe_requester(rotation.asked_by, markdown, markdown_code) or "-",
+        _timestamp_or_dash(rotation.created),
+        _timestamp_or_dash(rotation.good),
+        _age_text(history.age_of_replaced_content(number), limit),
+        _overlap_text(rotation, history.overlaps_of(number)),
+        _rotation_outcome_text(rotation),
+    )
+    return f"| {' | '.join(cells)} |"
 
 
 def _uncounted_version_lines(rotation: RecordedRotation) -> Iterator[str]:
@@ -412,12 +410,6 @@ def _uncounted_version_lines(rotation: RecordedRotation) -> Iterator[str]:
 
 def _version_names_text(names: Iterable[VersionName], word: str) -> str:
     return markdown(" or ".join(name.with_version_word(word) for name in names))
-
-
-def _rotation_cell(rotation: RecordedRotation) -> str:
-    docker_name = rotation.version_names[0].docker_name
-    text = markdown_code(rotation.name)
-    return f"{text} as {markdown(docker_name)}" if docker_name else text
 
 
 def _timestamp_at_line_start(line: str) -> str:
@@ -475,12 +467,6 @@ def _operator_command_lines(history: SecretHistory, since: float | None) -> list
     return _titled_list_lines("Commands of operators:", items)
 
 
-def _external_change_lines(history: SecretHistory, since: float | None) -> Iterator[str]:
-    for at, message in history.moves:
-        if since is None or at >= since:
-            yield f"{timestamp(at)} {markdown(message)}"
-
-
 def _failure_lines(
     history: SecretHistory, shown: Sequence[tuple[int, RecordedRotation]]
 ) -> Iterator[str]:
@@ -499,18 +485,12 @@ def _failed_revocation_lines(history: SecretHistory, since: float | None) -> Ite
             continue
         name = markdown_code(validity.rotation)
         unconfirmed = (validity.revoked_at or 0.0, "its revocation is not confirmed")
+        # `vault lease revoke -force` removes a lease and leaves its user, so no more is claimed.
+        state = f"gone from Vault since {_timestamp_or_dash(validity.invalid_at)}"
+        if validity.invalid_at is None:
+            state = "not ended yet: it may still be valid"
         for at, message in validity.failures or [unconfirmed]:
-            yield (
-                f"{timestamp(at)} {name}: {markdown(message)} "
-                f"({_credential_validity_text(validity)})"
-            )
-
-
-def _credential_validity_text(validity: VersionValidity) -> str:
-    if validity.invalid_at is None:
-        return "not ended yet: it may still be valid"
-    # `vault lease revoke -force` removes a lease and leaves its user, so no more is claimed.
-    return f"gone from Vault since {_timestamp_or_dash(validity.invalid_at)}"
+            yield f"{timestamp(at)} {name}: {markdown(message)} ({state})"
 
 
 def _how_failure_was_resolved(history: SecretHistory, number: int, service: str, at: float) -> str:

@@ -17,7 +17,7 @@ from bridge.model.reporting.events import Event
 FIRST_TRY_SECONDS = 5.0
 """Seconds within which a confirmed end is that of Vault's first try; the second comes after 10."""
 
-_CREATIONS = frozenset((Event.MIRRORED, Event.ALREADY_MIRRORED, Event.MINTED, Event.ADOPTED))
+CREATIONS = frozenset((Event.MIRRORED, Event.ALREADY_MIRRORED, Event.MINTED, Event.ADOPTED))
 _REVOCATIONS = frozenset(
     (
         Event.LEASE_SHORTENED,
@@ -135,7 +135,7 @@ class ValidityByVersion:
 
     def _add_record(self, record: Record, number: int, at: float) -> None:
         act, rotation = record.get("act"), str(record.get("rotation", ""))
-        is_created = act in _CREATIONS and record.get("outcome") == "done"
+        is_created = act in CREATIONS and record.get("outcome") == "done"
         validities = self._by_number.get(number)
         if is_created and validities and validities[-1].rotation not in ("", rotation):
             validities.append(VersionValidity(version=number, since=at))

@@ -3,8 +3,7 @@
 It forwards nothing. It reads a few fields of a request, judges them by the configuration and by
 what the engine has, and writes a request of its own. It keeps no state and has no access to Vault.
 
-    server.py      the limits of a request, and the log
-    listener.py    the socket's file
+    server.py      the socket's file, the limits of a request, and the log
     calls.py       one method for each call of the bridge
     requests.py    the fields that are read from a body
     rules.py       the rules for Docker secrets, configs and services

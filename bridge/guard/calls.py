@@ -74,7 +74,10 @@ def handle_request(
         if right.method == method and re.fullmatch(right.pattern, target):
             path, _, query = target.partition("?")
             object_id = next(filter(_ID.fullmatch, path.split("/")), "")
-            body = _parse_json_body(content) if method == "POST" else None
+            try:
+                body = json.loads(content) if method == "POST" else None
+            except (ValueError, RecursionError):
+                raise GuardRefusal(GuardRule.BODY, "the body is no JSON") from None
             call = _DockerApiRequest(
                 rules=rules,
                 engine=engine,
@@ -86,13 +89,6 @@ def handle_request(
             )
             return handler(call)
     raise GuardRefusal(GuardRule.CALL, f"the bridge needs no such {method} request")
-
-
-def _parse_json_body(content: bytes) -> object:
-    try:
-        return json.loads(content)
-    except (ValueError, RecursionError):
-        raise GuardRefusal(GuardRule.BODY, "the body is no JSON") from None
 
 
 @dataclass(frozen=True, kw_only=True)

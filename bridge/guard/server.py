@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
+import secrets
+import socket
 import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator
@@ -18,7 +21,6 @@ import uvicorn
 
 from bridge.guard.calls import handle_request
 from bridge.guard.engine import GuardEngineConnection
-from bridge.guard.listener import has_no_listener, open_listening_socket
 from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, GuardRefusal, GuardRule, NoAnswer
 from bridge.guard.rules import GuardRules
@@ -66,7 +68,7 @@ class Guard:
         self._start()
 
     def _start(self) -> None:
-        listener, self._inode = open_listening_socket(self._listen)
+        listener, self._inode = _open_listening_socket(self._listen)
         config = uvicorn.Config(
             self._serve,
             http="h11",
@@ -88,11 +90,11 @@ class Guard:
 
     def is_replaced_by_another_guard(self) -> bool:
         """Return whether another guard answers in this one's place."""
-        return not self._still_owns_socket_file() and not has_no_listener(self._listen)
+        return not self._still_owns_socket_file() and not _has_no_listener(self._listen)
 
     def has_lost_socket(self) -> bool:
         """Return whether nobody answers: a successor has ended, or the file was removed."""
-        return not self._still_owns_socket_file() and has_no_listener(self._listen)
+        return not self._still_owns_socket_file() and _has_no_listener(self._listen)
 
     def _still_owns_socket_file(self) -> bool:
         with suppress(OSError):
@@ -229,3 +231,36 @@ async def _body(receive: Receive) -> bytes | None:
 
 def _encode_json_line(value: object) -> bytes:
     return json.dumps(value, separators=(",", ":")).encode() + b"\n"
+
+
+def _open_listening_socket(path: Path) -> tuple[socket.socket, int]:
+    """Return a socket that listens at a path, and the inode of its file. Raises ``OSError``.
+
+    It listens under another name first, so that a predecessor answers until this guard does.
+    """
+    if path.exists() and not path.is_socket():
+        raise FileExistsError(0, "a file that is no socket is there")
+    temporary = path.with_name(f".{secrets.token_hex(4)}")
+    listener = socket.socket(socket.AF_UNIX)
+    former_mask = os.umask(0o117)  # for the guard's user and group
+    try:
+        listener.bind(str(temporary))
+    finally:
+        os.umask(former_mask)
+    listener.listen()
+    inode = temporary.stat().st_ino  # a successor may take the path at once
+    temporary.replace(path)
+    return listener, inode
+
+
+def _has_no_listener(path: Path) -> bool:
+    """Return whether no process listens at a path."""
+    with socket.socket(socket.AF_UNIX) as probe:
+        probe.setblocking(False)
+        try:
+            probe.connect(str(path))
+        except (ConnectionRefusedError, FileNotFoundError):
+            return True
+        except OSError:
+            return False  # its queue is full, or it is another user's
+    return False

@@ -45,8 +45,9 @@ class WriteLog:
     def record(self, write: AllowedWrite, path: str) -> None:
         """Log a write at once, or count it if it is a plain renewal."""
         with self._lock:
-            if self._ends_series_of_leader_lease_renewals(write):
-                self.flush()
+            counted = self._renewals.write if self._renewals else write
+            if write != counted and (write.is_renewal or write.object == counted.object):
+                self.flush()  # the series of equal renewals has ended
             if not write.is_renewal:
                 _log_allowed_write(write, path=path)
                 return
@@ -57,11 +58,6 @@ class WriteLog:
                     write=write, path=path, since=since, due=due
                 )
             self._renewals.count += 1
-
-    def _ends_series_of_leader_lease_renewals(self, write: AllowedWrite) -> bool:
-        if self._renewals is None or write == self._renewals.write:
-            return False
-        return write.is_renewal or write.object == self._renewals.write.object
 
     def flush_if_due(self) -> None:
         """Log the counted renewals once the first of them is ``SUMMARY_PERIOD`` old."""

@@ -25,7 +25,6 @@ class LeasingKind(Kind[S, M]):
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield an error if the login cannot create custody tokens."""
-        del secret
         vault = as_mapping(document.get("vault"))
         auth = as_mapping(vault.get("auth"))
         cannot_log_in_again = auth.get("method") == "token" or auth.get("secret_id_wrapped") is True
@@ -37,7 +36,6 @@ class LeasingKind(Kind[S, M]):
         self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
     ) -> PreparedCredential | str:
         """Prepare issuing the next credential."""
-        del in_use  # nothing can use a credential that is not issued yet
         return PreparedCredential(
             lambda: self.accept(vault, action.source, vault.leases.issue(action.source, meta))
         )

@@ -36,9 +36,10 @@ def string_field_value(fields: Mapping[str, Any], name: str) -> str:
         raise ContentRefused(Reason.FIELD_MISSING, message)
     value = fields[name]
     if not isinstance(value, str):
+        kind = _TYPE_NAMES.get(type(value), "a map")
         raise ContentRefused(
             Reason.FIELD_NOT_TEXT,
-            f"the field {name!r} holds {_type_name(value)}, and only text can be taken as it is;"
+            f"the field {name!r} holds {kind}, and only text can be taken as it is;"
             " write it as a string in Vault or use `format: json`",
         )
     return value
@@ -57,18 +58,13 @@ def _as_text(value: object) -> str:
     return json.dumps(value, ensure_ascii=False, sort_keys=True, separators=(",", ":"))
 
 
-def _type_name(value: object) -> str:
-    match value:
-        case None:
-            return "null"
-        case bool():
-            return "a boolean"
-        case int() | float():
-            return "a number"
-        case list():
-            return "a list"
-        case _:
-            return "a map"
+_TYPE_NAMES = {
+    type(None): "null",
+    bool: "a boolean",
+    int: "a number",
+    float: "a number",
+    list: "a list",
+}
 
 
 _ALPHABETS = {Decode.BASE64: rb"[A-Za-z0-9+/]*", Decode.BASE64URL: rb"[A-Za-z0-9_-]*"}

@@ -77,14 +77,15 @@ def misparsed_name_error(
     return ""
 
 
-def field_that_jinja_misreads(
+def misread_field_message(
     environment: jinja2.Environment, template: str, fields: AbstractSet[str]
 ) -> str:
-    """Return the name of a field that jinja2 would not find as the template writes it; else "".
+    """Return an error for a field that jinja2 would not find as the template writes it; else "".
 
     An example is ``tls.crt``, which jinja2 reads as an attribute of ``tls``.
     """
-    texts = (spelling.text for spelling in _possible_field_names(environment, template))
-    return next(
-        (t for t in texts if t in fields and (t == FIELDS_VARIABLE or not t.isidentifier())), ""
-    )
+    for name in (spelling.text for spelling in _possible_field_names(environment, template)):
+        if name in fields and (name == FIELDS_VARIABLE or not name.isidentifier()):
+            expression = field_expression(name)
+            return f"`{name}` in the template is not the field {name!r}: write {expression}"
+    return ""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from typing import Any, NoReturn, assert_never
+from typing import Any, NoReturn
 
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import ANY_FIELD, Content, Decode, Format, TrailingNewline
@@ -127,8 +127,6 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
             raise ContentRefused(Reason.FORMAT_CANNOT_HOLD, "only `pki` makes a keystore")
         case Format.FILES:
             raise ValueError("each of several files is rendered by itself")
-        case _:
-            assert_never(content.format)
     data = _apply_trailing_newline(data, content.trailing_newline)
     if not data:
         raise ContentRefused(
@@ -157,6 +155,13 @@ def _render_raw(fields: Mapping[str, Any], content: Content) -> bytes:
     raise ContentRefused(Reason.NOT_BASE64, message)
 
 
+def _apply_trailing_newline(data: bytes, newline: TrailingNewline) -> bytes:
+    if newline == TrailingNewline.STRIP:
+        return data.rstrip(b"\r\n")
+    lacks_newline = data and not data.endswith(b"\n")
+    return data + b"\n" if newline == TrailingNewline.ADD and lacks_newline else data
+
+
 def _encode_utf8(text: str) -> bytes:
     try:
         return text.encode()
@@ -165,18 +170,6 @@ def _encode_utf8(text: str) -> bytes:
         raise ContentRefused(
             Reason.FORMAT_CANNOT_HOLD, "it has halves of surrogate pairs, which are no characters"
         ) from None
-
-
-def _apply_trailing_newline(data: bytes, newline: TrailingNewline) -> bytes:
-    match newline:
-        case TrailingNewline.KEEP:
-            return data
-        case TrailingNewline.STRIP:
-            return data.rstrip(b"\r\n")
-        case TrailingNewline.ADD:
-            return data if not data or data.endswith(b"\n") else data + b"\n"
-        case _:
-            assert_never(newline)
 
 
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
@@ -203,18 +196,14 @@ def dotenv(fields: Mapping[str, str]) -> str:
         ContentRefused: A name is not a valid variable name, or parsers would disagree about a
             value.
     """
-    return "".join(
-        f"{_dotenv_name(name)}={_dotenv_value(name, fields[name])}\n" for name in sorted(fields)
-    )
-
-
-def _dotenv_name(name: str) -> str:
-    if _NAME.fullmatch(name):
-        return name
-    raise _dotenv_error(name, "is not a variable's name: letters, digits and `_`, no digit first")
+    return "".join(f"{name}={_dotenv_value(name, fields[name])}\n" for name in sorted(fields))
 
 
 def _dotenv_value(name: str, value: str) -> str:
+    if not _NAME.fullmatch(name):
+        raise _dotenv_error(
+            name, "is not a variable's name: letters, digits and `_`, no digit first"
+        )
     if "\0" in value or "\r" in value:
         raise _dotenv_error(name, "has a NUL or a carriage return, which no reader gives back")
     if "${" in value:

@@ -81,7 +81,9 @@ def read_blocks(data: bytes) -> list[Block]:
     data = _COMMENT.sub(b"#", data)
     is_pem_file = begins_with_block(data)
     if not is_pem_file:
-        data = _unfold(data)
+        # Undo the folding of long lines, which YAML also applies inside a marker.
+        data = _CONTINUATION.sub(b"", data)
+        data = _FOLDED_MARKER.sub(lambda folded: b" ".join(folded[0].split()), data)
     markers = list(_MARKER.finditer(data))[::-1]
     while markers:
         marker = markers.pop()
@@ -96,20 +98,10 @@ def read_blocks(data: bytes) -> list[Block]:
 def begins_with_block(data: bytes) -> bool:
     """Return whether this is a PEM file, and not one in which blocks are embedded."""
     data = _COMMENT.sub(b"#", data)
-    return bool(_PEM_FILE_START.match(data, _end_of_leading_text(data)))
-
-
-def _end_of_leading_text(data: bytes) -> int:
-    """Return where a file's comments end, or the lines that OpenSSL prints before a block."""
-    if _OPENSSL_TEXT.match(data):
-        return data.rfind(b"\n", 0, data.find(b"BEGIN ")) + 1
-    return len(data) - len(data.lstrip(b"#\r\n"))
-
-
-def _unfold(data: bytes) -> bytes:
-    """Undo the folding of long lines, which YAML also applies inside a marker."""
-    data = _CONTINUATION.sub(b"", data)
-    return _FOLDED_MARKER.sub(lambda marker: b" ".join(marker[0].split()), data)
+    start = len(data) - len(data.lstrip(b"#\r\n"))  # after the comments
+    if _OPENSSL_TEXT.match(data):  # after the lines that OpenSSL prints before a block
+        start = data.rfind(b"\n", 0, data.find(b"BEGIN ")) + 1
+    return bool(_PEM_FILE_START.match(data, start))
 
 
 def _has_its_dashes(marker: re.Match[bytes]) -> bool:

@@ -17,10 +17,10 @@ import jinja2
 from jinja2 import nodes
 from jinja2.runtime import Context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
+from jinja2.visitor import NodeTransformer
 
 from bridge.model.content import costs
 from bridge.model.content.costs import STEP_COST, OverBudget, size_of
-from bridge.model.content.method_names import DICT_METHODS, prefer_fields_to_dict_methods
 
 MAX_STEPS = 1_000_000
 
@@ -232,3 +232,33 @@ def render(template: jinja2.Template, variables: Mapping[str, Any]) -> str:
         return template.render(variables)
     finally:
         _remaining_budget.reset(token)
+
+
+DICT_METHODS = frozenset(name for name in dir(dict) if not name.startswith("_"))
+
+
+def prefer_fields_to_dict_methods(tree: nodes.Template) -> None:
+    """Rewrite a parsed template so that ``x.values`` means the key, not the dict's method.
+
+    ``x.values`` becomes ``x["values"]``, unless it is called.
+    """
+    callees: list[nodes.Node] = [call.node for call in tree.find_all(nodes.Call)]
+    called_names = {callee.name for callee in callees if isinstance(callee, nodes.Name)}
+    for assignment in tree.find_all(nodes.Assign):  # as in {% set get = fields.get %}
+        target = assignment.target
+        if isinstance(target, nodes.Name) and target.name in called_names:
+            callees.append(assignment.node)
+    ambiguous = {id(node) for node in tree.find_all(nodes.Getattr) if node.attr in DICT_METHODS}
+    if uncalled := ambiguous - set(map(id, callees)):
+        _AttributesToKeys(uncalled).visit(tree)
+
+
+class _AttributesToKeys(NodeTransformer):
+    def __init__(self, node_ids: set[int]) -> None:
+        self._node_ids = node_ids
+
+    def visit_Getattr(self, node: nodes.Getattr) -> nodes.Expr:  # noqa: N802 - jinja2's name
+        self.generic_visit(node)
+        if id(node) in self._node_ids:
+            return nodes.Getitem(node.node, nodes.Const(node.attr), node.ctx)
+        return node

@@ -23,8 +23,8 @@ from bridge.model.content.costs import OverBudget
 from bridge.model.content.fields import FIELDS_VARIABLE, field_expression, from_base64
 from bridge.model.content.markup import FILTERS_WITHOUT_MARKUP
 from bridge.model.content.misread import (
-    field_that_jinja_misreads,
     misparsed_name_error,
+    misread_field_message,
 )
 from bridge.model.content.sandbox import Sandbox, render
 from bridge.model.reasons import Reason
@@ -201,7 +201,12 @@ def template_error(template: str) -> str:
         return f"the template exceeds a limit: {error}"
     except jinja2.TemplateSyntaxError as error:
         message = f"line {error.lineno} of the template: {error.message}"
-        message += _FIELD_NAME_HINT if _may_be_field_name_error(error.message or "") else ""
+        if "unexpected char" in message or "expected token 'end of" in message:
+            # As for a field such as `user@host` or `my field`.
+            message += (
+                "; a field whose name has more than letters, digits and `_` is written"
+                f" {field_expression('its name')}"
+            )
         return advice_for_vault_agent_template(template) or message
     except jinja2.TemplateError as error:
         return str(error)
@@ -220,26 +225,13 @@ def template_error(template: str) -> str:
     return misparsed_name_error(_jinja_environment(), template, names.wanted | names.called.keys())
 
 
-_FIELD_NAME_HINT = (
-    "; a field whose name has more than letters, "
-    f"digits and `_` is written {field_expression('its name')}"
-)
-
-
-def _may_be_field_name_error(message: str) -> bool:
-    """Return whether a jinja2 syntax error may come from a field name such as ``user@host``.
-
-    A name with a space, such as ``my field``, is another example.
-    """
-    return "unexpected char" in message or "expected token 'end of" in message
-
-
 def render_template(template: str, fields: Mapping[str, Any]) -> str:
     """Render a template. The version's fields are available by name and through ``fields``.
 
     Raises:
         ContentRefused: A field is missing, or the template fails on these fields.
     """
+    reason = Reason.TEMPLATE_FAILED
     try:
         names, compiled = _compile_within_limits(template)
         return render(compiled, {**fields, FIELDS_VARIABLE: dict(fields)})
@@ -248,25 +240,18 @@ def render_template(template: str, fields: Mapping[str, Any]) -> str:
     except ContentRefused:
         raise
     except jinja2.UndefinedError:
-        raise ContentRefused(
-            Reason.FIELD_MISSING, _missing_fields_message(names, template, fields)
-        ) from None
+        reason, message = Reason.FIELD_MISSING, _missing_fields_message(names, fields)
     except _NotPrintable:
         message = "the template prints null, a list or a map; `| tojson` writes these as JSON"
     except Exception as error:  # noqa: BLE001 - a template can raise anything
         kind = type(error).__name__
         message = f"the template cannot be filled in with this version ({kind})"
-    message = _misread_field_name_message(template, fields) or message
-    raise ContentRefused(Reason.TEMPLATE_FAILED, message) from None
+    message = misread_field_message(_jinja_environment(), template, fields.keys()) or message
+    raise ContentRefused(reason, message) from None
 
 
-def _missing_fields_message(
-    names: _UndefinedNames, template: str, fields: Mapping[str, Any]
-) -> str:
+def _missing_fields_message(names: _UndefinedNames, fields: Mapping[str, Any]) -> str:
     """Return an error that lists the fields which the template names and the version lacks."""
-    hidden = _misread_field_name_message(template, fields)
-    if hidden:
-        return hidden
     missing = sorted(names.wanted - fields.keys())
     if not missing:
         return "the template reaches for a part of a field that the version has not"
@@ -277,12 +262,4 @@ def _missing_fields_message(
         f"{message}: did you mean {suggestion!r}? It is {field_expression(suggestion)}"
         if suggestion
         else message
-    )
-
-
-def _misread_field_name_message(template: str, fields: Mapping[str, Any]) -> str:
-    name = field_that_jinja_misreads(_jinja_environment(), template, fields.keys())
-    return (
-        name
-        and f"`{name}` in the template is not the field {name!r}: write {field_expression(name)}"
     )

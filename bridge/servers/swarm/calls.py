@@ -104,7 +104,7 @@ class Swarm:
         """Return the Docker config with exactly this name; None if there is none."""
         configs = self._read(rights.CONFIGS, {"filters": rights.config_filters(name)})
         # The filter matches a prefix.
-        return next((config for config in configs if _spec_name(config) == name), None)
+        return next((config for config in configs if spec_name(config) == name), None)
 
     def service(self, service_id: str) -> Json:
         """Inspect one service. Raises ``NotFound``."""
@@ -232,7 +232,7 @@ class Swarm:
         return answer
 
 
-def _spec_name(raw: Any) -> object:
+def spec_name(raw: Any) -> object:
     """Return the name in an object's spec; None if the object is malformed."""
     spec = raw.get("Spec") if isinstance(raw, dict) else None
     return spec.get("Name") if isinstance(spec, dict) else None

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Mapping
 from contextlib import suppress
 from http import HTTPStatus
+from typing import Any
 from urllib.parse import quote
 
 from bridge.errors import NotVault, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
+from bridge.model.stored.leased import UserLocation
+from bridge.model.text.statements import revocation_of
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.answers import HttpError, Json
 from bridge.servers.vault.session import Session, data_of, error_for_response
-from bridge.servers.vault.user_locations import where_role_keeps_database_users
 
 VAULT_DEFAULT_MAX_TTL = 768 * 3600.0
 """Vault's default maximum in seconds, if neither the role nor the mount has one."""
@@ -149,3 +153,38 @@ def _ttls_from_mount_tuning(tuning: Json) -> RoleDocument:
 def _is_unknown_api_path(error: HttpError) -> bool:
     markers = ("unsupported path", "no handler for route")
     return error.not_found and any(marker in error.text for marker in markers)
+
+
+_MONGODB_DEFAULT = "admin"
+
+
+def where_role_keeps_database_users(role: Mapping[str, Any]) -> UserLocation | None:
+    """Return where a role's users are; None for a role of another engine."""
+    connection = role.get("db_name")
+    if not isinstance(connection, str):
+        return None
+    creation = _parse_first_statement_as_json(role.get("creation_statements"))
+    # MongoDB's statement has `roles`. So have those of Atlas and Couchbase, but they never name a
+    # `db`, so their users are created and dropped in the same one.
+    if "roles" not in creation:
+        left = revocation_of(role)
+        return UserLocation(
+            connection,
+            may_keep_users=left.may_keep_user,
+            keeps_users=left.keeps_user,
+            keeps_sessions_on=left.dialect if left.keeps_sessions else None,
+        )
+    revocation = _parse_first_statement_as_json(role.get("revocation_statements"))
+    return UserLocation(
+        connection,
+        created_in=str(creation.get("db") or _MONGODB_DEFAULT),
+        dropped_in=str(revocation.get("db") or _MONGODB_DEFAULT),
+    )
+
+
+def _parse_first_statement_as_json(statements: Any) -> dict[str, Any]:
+    """Return the first statement as an object, if it is one. Go ignores the case of its keys."""
+    try:
+        return {key.lower(): value for key, value in json.loads(statements[0]).items()}
+    except (AttributeError, LookupError, TypeError, ValueError):
+        return {}

@@ -88,7 +88,6 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         self, vault: Vault, source: DatabaseRole, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report on the lifetime and revocation of leases, and on incomplete logins."""
-        del now
         if not isinstance(document, RoleDocument):
             return
         yield from check_username_and_password(source, desired)
@@ -172,27 +171,20 @@ def check_role_ttls(
     """
     timeout = desired.rollout.timeout
     for secret in desired.secrets:
-        if _is_kv_secret_with_lease_of_role(secret, source):
-            where = f"secrets.{secret.name}.kv.lease"
-        elif secret.source == source:
-            where = f"secrets.{secret.name}"
-        else:
+        lease = secret.content.lease
+        is_from_pipeline = lease is not None and lease.role == source  # it writes them to a KV path
+        if secret.source != source and not is_from_pipeline:
             continue
+        where = f"secrets.{secret.name}{'.kv.lease' if is_from_pipeline else ''}"
 
         if error := _why_role_ttls_are_too_short(source, role, secret, timeout):
             yield Finding(Level.ERROR, where, error + cap, Exit.HELD)
             continue
-        lease, most = rounded_up_duration(role.default_ttl), rounded_up_duration(role.max_ttl)
-        message = f"{source} gives leases of {lease}, renewable up to {most}"
-        if _is_kv_secret_with_lease_of_role(secret, source):
+        ttl, most = rounded_up_duration(role.default_ttl), rounded_up_duration(role.max_ttl)
+        message = f"{source} gives leases of {ttl}, renewable up to {most}"
+        if is_from_pipeline:
             message += ": the pipeline must write a new version before that"
         yield Finding(Level.OK, where, message + cap)
-
-
-def _is_kv_secret_with_lease_of_role(secret: DesiredSecret, source: Source) -> bool:
-    """Return whether a pipeline writes credentials of this role to the secret's KV path."""
-    lease = secret.content.lease
-    return lease is not None and lease.role == source
 
 
 def _why_role_ttls_are_too_short(
@@ -209,7 +201,7 @@ def _why_role_ttls_are_too_short(
             f"({rounded_up_duration(MIN_OUTAGE_TOLERANCE)}): set"
             f" the role's `default_ttl` to {rounded_up_duration(min_ttl)} or more"
         )
-    if _is_kv_secret_with_lease_of_role(secret, source):
+    if secret.source != source:
         return None  # the bridge does not know when a pipeline replaces its credential
     remaining = secret.lease.rotate_before * role.max_ttl
     if remaining < 2 * timeout:

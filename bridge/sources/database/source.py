@@ -25,8 +25,6 @@ class DatabaseRole(Source):
     mount: str
     role: str
 
-    __str__ = Source.__str__
-
     @property
     def vault_path(self) -> str:
         """The API path that creates its credentials."""

@@ -142,9 +142,7 @@ class Kv(Kind[KvPath, KvSection]):
 
     def read_version(self, vault: Vault, version: Identity) -> Mapping[str, Any] | None:
         """Read one version, once, to mirror it."""
-        path = version.source
-        assert isinstance(path, KvPath)  # noqa: S101 - narrows the type
-        data = vault.kv.read_version(path, version.version)
+        data = vault.kv.read_version(version.source, version.version)
         if data["metadata"].get("created_time") != version.created:
             return None
         fields: Mapping[str, Any] = data["data"]
@@ -152,9 +150,7 @@ class Kv(Kind[KvPath, KvSection]):
 
     def outline(self, vault: Vault, version: Identity) -> Mapping[str, Any] | None:
         """Return the names of a version's fields, which KV v2 reports as its ``subkeys``."""
-        path = version.source
-        assert isinstance(path, KvPath)  # noqa: S101 - narrows the type
-        subkeys = vault.kv.subkeys(path, version.version)
+        subkeys = vault.kv.subkeys(version.source, version.version)
         if subkeys is None:
             return None
         return {
@@ -195,19 +191,12 @@ class Kv(Kind[KvPath, KvSection]):
         else:
             reason, message = current
             yield Finding(Level.ERROR, where, f"{reason}: {message}", Exit.HELD)
-        _, read = self.rules(source)
-        yield from check_permission_to_read_values(vault, source, read, where)
+        yield from _check_permission_to_read_values(vault, source, where)
 
 
-def check_permission_to_read_values(
-    vault: Vault, source: Source, rule: Rule, where: str
-) -> Iterator[Finding]:
-    """Report if the bridge's token sees a source's versions but may not read their values.
-
-    Args:
-        rule: The rule that grants reading the values.
-        where: The configuration keys to report at.
-    """
+def _check_permission_to_read_values(vault: Vault, source: KvPath, where: str) -> Iterator[Finding]:
+    """Report if the bridge's token sees a path's versions but may not read their values."""
+    _, rule = Kv().rules(source)
     try:
         capabilities = vault.capabilities([rule.path])[rule.path]
     except VaultRefused as error:
@@ -270,21 +259,20 @@ class KvTree(Kind[KvPrefix, KvTreeSection]):
         if not isinstance(document, PathList):
             return
         for number, tree in enumerate(desired.trees):
-            if tree.folder == source:
-                paths = [path for path in document.paths if tree.includes(path)]
-                yield from _check_tree_size_and_permissions(
-                    vault, tree, f"trees.{number}", paths, document
-                )
-                if paths:
-                    yield from _check_delete_version_after(
-                        vault, source.below(paths[0]), f"trees.{number}", now
-                    )
+            if tree.folder != source:
+                continue
+            where = f"trees.{number}"
+            paths = [path for path in document.paths if tree.includes(path)]
+            yield from _check_tree_size(tree, where, paths, document)
+            if paths:
+                yield from _check_sample_of_tree(vault, source.below(paths[0]), where, now)
 
 
-def _check_delete_version_after(
-    vault: Vault, sample: Source, where: str, now: float
+def _check_sample_of_tree(
+    vault: Vault, sample: KvPath, where: str, now: float
 ) -> Iterator[Finding]:
-    """Report ``delete_version_after`` for a tree. One path shows the setting of its mount."""
+    """Report whether a tree's path may be read, and its mount's ``delete_version_after``."""
+    yield from _check_permission_to_read_values(vault, sample, where)
     try:
         document = parse_kv_metadata(vault.kv.metadata(sample))
     except (VaultError, *PARSE_ERRORS):
@@ -293,10 +281,10 @@ def _check_delete_version_after(
         yield Finding(Level.WARNING, where, f"{warning}. Check the tree's other paths too")
 
 
-def _check_tree_size_and_permissions(
-    vault: Vault, tree: Tree, where: str, paths: list[str], listing: PathList
+def _check_tree_size(
+    tree: Tree, where: str, paths: list[str], listing: PathList
 ) -> Iterator[Finding]:
-    """Report a tree's size, its unlistable folders, and whether its paths may be read.
+    """Report a tree's size, and the folders that may not be listed.
 
     Args:
         where: The tree's key in the configuration.
@@ -317,8 +305,3 @@ def _check_tree_size_and_permissions(
             f"the bridge's token may not list {tree.folder}{folder}, so nothing in it is found"
         )
         yield Finding(Level.WARNING, where, message)
-    if paths:
-        first = tree.folder.below(paths[0])
-        assert isinstance(first, KvPath)  # noqa: S101 - narrows the type
-        _, read = Kv().rules(first)
-        yield from check_permission_to_read_values(vault, first, read, where)

@@ -9,6 +9,7 @@ from typing import Any
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import KvDocument, KvVersion
 from bridge.model.versions.labels import PREFIX
+from bridge.sources.validation import as_mapping
 
 _NANO = 1_000_000_000
 
@@ -19,8 +20,8 @@ def parse_kv_metadata(raw: Mapping[str, Any]) -> KvDocument:
     Raises:
         ValueError: A timestamp is invalid. Checking here keeps the error out of later decisions.
     """
-    current, custom = str(raw["current_version"]), raw.get("custom_metadata")
-    author = custom.get("created_by") if isinstance(custom, Mapping) else None
+    current, custom = str(raw["current_version"]), as_mapping(raw.get("custom_metadata"))
+    author = custom.get("created_by")
     declared = (("declared", author),) if isinstance(author, str) else ()
     versions = {
         int(number): KvVersion(
@@ -35,21 +36,11 @@ def parse_kv_metadata(raw: Mapping[str, Any]) -> KvDocument:
     }
     for created in (raw["created_time"], *(version.created for version in versions.values())):
         parse_nanoseconds(created)
-    return KvDocument(
-        intern(raw["created_time"]),
-        int(current),
-        versions,
-        _custom_metadata_with_bridge_prefix(custom),
-    )
-
-
-def _custom_metadata_with_bridge_prefix(custom: object) -> tuple[tuple[str, str], ...]:
-    pairs = custom.items() if isinstance(custom, Mapping) else ()
-    return tuple(sorted((key, str(text)) for key, text in pairs if key.startswith(PREFIX)))
+    of_bridges = sorted((key, str(text)) for key, text in custom.items() if key.startswith(PREFIX))
+    return KvDocument(intern(raw["created_time"]), int(current), versions, tuple(of_bridges))
 
 
 def _parse_created_by(version: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
     """Return who wrote a version, if Vault reports it."""
-    author = version.get("created_by")
-    pairs = author.items() if isinstance(author, Mapping) else ()
+    pairs = as_mapping(version.get("created_by")).items()
     return tuple(sorted((str(key), text) for key, text in pairs if isinstance(text, str) and text))

@@ -29,8 +29,6 @@ class KvPath(Source):
     mount: str
     path: str
 
-    __str__ = Source.__str__
-
     @property
     def vault_path(self) -> str:
         """The path below the mount."""
@@ -95,8 +93,10 @@ class KvPath(Source):
             return Deletion.DELETED
         if not isinstance(document, KvDocument):
             return None
-        metadata = _version_metadata(document, version)
-        if metadata is None:
+        metadata = document.versions.get(version.version)
+        is_same_path = document.path_created == version.path_created
+        if metadata is None or metadata.created != version.created or not is_same_path:
+            # The number is missing, or belongs to another version (I12).
             written_anew = parse_nanoseconds(document.path_created) > parse_nanoseconds(
                 version.path_created
             )
@@ -135,16 +135,6 @@ class KvPath(Source):
         return DatabaseRole(self.namespace, mount, leased.role).lease_role(leased)
 
 
-def _version_metadata(
-    document: Document | Unreadable | None, version: Identity
-) -> KvVersion | None:
-    """Return the metadata of exactly this version, not of another with its number (I12)."""
-    if not isinstance(document, KvDocument) or document.path_created != version.path_created:
-        return None
-    metadata = document.versions.get(version.version)
-    return metadata if metadata and metadata.created == version.created else None
-
-
 @dataclass(frozen=True, slots=True, order=True)
 class KvPrefix(Prefix):
     """A folder of a KV v2 engine, with all folders below it.
@@ -158,8 +148,6 @@ class KvPrefix(Prefix):
     namespace: str
     mount: str
     prefix: str
-
-    __str__ = Source.__str__
 
     @property
     def vault_path(self) -> str:

@@ -149,7 +149,6 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
         self, vault: Vault, source: LeasedPath, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report a wrong HTTP method and short leases, and note what cannot be checked yet."""
-        del now
         where = config_keys_of(source, desired)
         yield from list(
             check_username_and_password(source, desired)

@@ -42,8 +42,6 @@ class LeasedPath(Source):
     digest: str = ""
     ready_after: float = 0.0
 
-    __str__ = Source.__str__
-
     @property
     def vault_path(self) -> str:
         """The API path that creates its credentials."""

@@ -3,12 +3,19 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
+
+from cryptography.hazmat.primitives.serialization import (
+    BestAvailableEncryption,
+    load_pem_private_key,
+    pkcs12,
+)
 
 from bridge.errors import VaultRefused
+from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds, timestamp
@@ -47,7 +54,7 @@ def prepare_certificate_issuing(
             if issuer.expires < parse_seconds(labels[EXPIRES]):
                 labels[CHAIN_EXPIRES] = timestamp(issuer.expires)
             files = {
-                file: keystore.pack_keystore(credential.fields, action.secret, password)
+                file: pack_keystore(credential.fields, action.secret, password)
                 for file, password in passwords.items()
             }
             return replace(credential, labels=labels, files=files)
@@ -56,6 +63,17 @@ def prepare_certificate_issuing(
             raise
 
     return make
+
+
+def pack_keystore(fields: Mapping[str, Any], alias: str, password: Concealed) -> Concealed:
+    """Return a PKCS#12 keystore with one entry: a certificate, its chain and its key."""
+    key: Any = load_pem_private_key(fields["private_key"].encode(), None)
+    certificate = chain.parse_certificate(fields["certificate"])
+    issuers = chain.parse_certificate_bundle(fields["ca_chain"])
+    encryption = BestAvailableEncryption(password.reveal())
+    return Concealed(
+        pkcs12.serialize_key_and_certificates(alias.encode(), key, certificate, issuers, encryption)
+    )
 
 
 def _raise_if_certificate_is_not_valid_now(credential: NewCredential, vault_ahead: float) -> None:

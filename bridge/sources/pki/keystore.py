@@ -1,9 +1,6 @@
-"""Packs a certificate, its chain and its key into a PKCS#12 keystore."""
+"""Reads the passwords of PKCS#12 keystores."""
 
 from __future__ import annotations
-
-from collections.abc import Mapping
-from typing import Any
 
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import Content, Format
@@ -38,19 +35,3 @@ def read_password(path: str) -> Concealed:
 def _unusable_password_file_error(path: str, problem: str) -> VaultRefused:
     message = f"the `password_file` {path} {problem}"
     return VaultRefused(Reason.FORMAT_CANNOT_HOLD, message, hint="put the password there, alone")
-
-
-def pack_keystore(fields: Mapping[str, Any], alias: str, password: Concealed) -> Concealed:
-    """Return a keystore with one entry."""
-    # Few secrets are keystores, and cryptography takes longer to import than most commands to run.
-    from cryptography import x509  # noqa: PLC0415
-    from cryptography.hazmat.primitives import serialization  # noqa: PLC0415
-    from cryptography.hazmat.primitives.serialization import pkcs12  # noqa: PLC0415
-
-    key: Any = serialization.load_pem_private_key(fields["private_key"].encode(), None)
-    certificate = x509.load_pem_x509_certificate(fields["certificate"].encode())
-    issuers = x509.load_pem_x509_certificates(fields["ca_chain"].encode())
-    encryption = serialization.BestAvailableEncryption(password.reveal())
-    return Concealed(
-        pkcs12.serialize_key_and_certificates(alias.encode(), key, certificate, issuers, encryption)
-    )

@@ -121,7 +121,6 @@ class Pki(Kind[PkiRole, PkiSection]):
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield errors in the content keys, and for a certificate without any name."""
-        del document
         section = as_mapping(secret.get(self.key))
         if not any(section.get(key) for key in ("common_name", "alt_names", "ip_sans", "uri_sans")):
             message = "a name is needed: this, or one in `alt_names`, `ip_sans` or `uri_sans`"
@@ -139,7 +138,6 @@ class Pki(Kind[PkiRole, PkiSection]):
         """Prepare issuing the next certificate."""
         from bridge.sources.pki import issuing  # noqa: PLC0415 - it imports cryptography
 
-        del meta, in_use
         assert isinstance(action.source, PkiRole)  # noqa: S101 - narrows the type
         return PreparedCredential(issuing.prepare_certificate_issuing(vault, action, action.source))
 

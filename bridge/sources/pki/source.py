@@ -66,8 +66,6 @@ class PkiRole(Source):
     private_key_format: str = ""
     issuer_ref: str = ""
 
-    __str__ = Source.__str__
-
     @property
     def vault_path(self) -> str:
         """The API path that issues its certificates."""
@@ -166,7 +164,6 @@ class PkiRole(Source):
         self, mirrored: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Return the issuer of the newest certificate."""
-        del refused
         newest = mirrored[0].leased if mirrored else None
         return IssuerDocument(newest.issuer, inf) if newest else None
 
@@ -216,5 +213,4 @@ class PkiRole(Source):
 
     def vanished(self, docker_name: str, leased: StoredLease | None) -> str:
         """Describe a certificate that became invalid without the bridge revoking it."""
-        del leased
         return f"the certificate of {docker_name} was revoked in Vault, or expired"

@@ -67,7 +67,6 @@ class Static(Kind[StaticRoles, StaticSection]):
         self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
     ) -> ValidationErrors:
         """Yield errors in the content keys, and for a role that is named twice."""
-        del document
         yield from credential_content_config_errors(name, secret)
         _, roles = _mount_and_roles_in_raw_entry(secret)
         if len(set(roles)) < len(roles):
@@ -99,7 +98,6 @@ class Static(Kind[StaticRoles, StaticSection]):
         The password is mirrored only after ``last_vault_rotation`` has changed. After a lost answer
         or a 500, Vault may still rotate the role later.
         """
-        del meta
         source, role, statics = action.source, action.role, vault.statics
         assert isinstance(source, StaticRoles)  # noqa: S101 - narrows the type
         last_rotated = statics.role(source, role).rotated
@@ -154,7 +152,6 @@ class Static(Kind[StaticRoles, StaticSection]):
         self, vault: Vault, source: StaticRoles, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report whether the old and the new password can be valid together."""
-        del now
         if isinstance(document, StaticDocument):
             yield from check_static_roles(source, document, desired)
             yield from check_capabilities(

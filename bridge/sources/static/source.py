@@ -17,7 +17,7 @@ from bridge.model.versions.documents import (
     Unknown,
     Unreadable,
 )
-from bridge.model.versions.source import Identity, RoleSet, Source, StoredLease, StoredVersion
+from bridge.model.versions.source import Identity, RoleSet, StoredLease, StoredVersion
 
 _NEVER = 10 * 365 * 86400.0
 """A lifetime in seconds that stands for "no expiry"."""
@@ -40,8 +40,6 @@ class StaticRoles(RoleSet):
     namespace: str
     mount: str
     roles: tuple[str, ...]
-
-    __str__ = Source.__str__
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, StaticRoles) and self._key == other._key
@@ -79,7 +77,6 @@ class StaticRoles(RoleSet):
         self, mirrored: Sequence[StoredVersion], refused: Identity | None
     ) -> Document | Unreadable | None:
         """Infer the roles' state, assuming that none was rotated since it was mirrored."""
-        del refused
         roles: dict[str, StaticRole] = {}
         for version in mirrored:  # the newest first
             if version.leased:

@@ -7,7 +7,7 @@ from base64 import b64encode
 import pytest
 
 from bridge.model.stored.leased import UserLocation
-from bridge.servers.vault.user_locations import where_role_keeps_database_users
+from bridge.servers.vault.roles import where_role_keeps_database_users
 from bridge.sources.database.kind import check_revocation_statements
 from tests.support.builders import ROLE
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bridge.model.reporting.findings import Level
-from bridge.servers.vault.user_locations import where_role_keeps_database_users
+from bridge.servers.vault.roles import where_role_keeps_database_users
 from bridge.sources.database.kind import check_revocation_statements
 from bridge.sources.database.statements import check_mongodb_revocation_database
 from tests.support.builders import ROLE
