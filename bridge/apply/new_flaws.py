@@ -64,9 +64,28 @@ def vanished_fields(
             names = field_names_in_vault(version, content, read)
         if used is not None and not (version.fields and has_same_rules):
             names &= used
+        if (
+            used is None
+            and has_same_rules
+            and _has_lost_empty_field(version, fields, content, read)
+        ):
+            names.add("(one without a value)")  # its name may be a mistyped secret value (I6)
         missing.append(names - fields.keys())
     gone = sorted(set.intersection(*missing)) if missing else []
     return [Flaw(sign=DamageSign.VANISHED, file="", field=name) for name in gone]
+
+
+def _has_lost_empty_field(
+    version: SecretVersion, fields: Mapping[str, object], content: Content, read: ReadVersion
+) -> bool:
+    """Return whether a field is gone for which a version's record has only a placeholder."""
+    record = version.fields
+    if record is None or not record.unread:
+        return False
+    # The files have all fields, so only the placeholders count as unread.
+    unrecorded = fields.keys() - record.dates.keys()
+    former = field_names_in_vault(version, content, read) - record.dates.keys()
+    return len(unrecorded) < len(record.unread) or not former <= unrecorded
 
 
 def _is_new_flaw(

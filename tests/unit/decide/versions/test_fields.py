@@ -80,6 +80,27 @@ def test_a_dropped_variable_is_freed_once_it_is_approved(has_record):
     assert (app.revocable, app.is_rotation) == ({("JWT_SECRET", 1)}, False)
 
 
+@pytest.mark.parametrize("form", ["json", "dotenv"])
+@pytest.mark.parametrize("is_readable", [True, False])
+def test_a_field_that_was_always_empty_is_missed_but_not_named(form, is_readable):
+    app = App(form)
+    app.put(**FIRST, c2VjcmV0="")
+    if not is_readable:
+        app.vault.destroy("app", 2)
+    app.put(**FIRST)
+    assert app.condition("app").reason == Reason.CONTENT_DAMAGED
+    assert "c2VjcmV0" not in repr((app.condition("app"), app.look().verdicts))
+
+
+def test_an_empty_field_may_get_a_value_but_not_make_way_for_another():
+    app = App("dotenv")
+    app.put(**FIRST, PROXY="")
+    app.put(**FIRST, MAIL_TOKEN="mail-1")
+    assert app.condition("app").reason == Reason.CONTENT_DAMAGED
+    app.put(**FIRST, PROXY="proxy-1")
+    assert app.condition("app").reason != Reason.CONTENT_DAMAGED
+
+
 def test_values_that_were_not_compared_count_as_replaced_but_are_not_listed():
     app = App("dotenv")
     app.vault.destroy("app", 1)
