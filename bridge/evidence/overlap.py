@@ -121,12 +121,11 @@ def _versions_before_first_rollout(records: Iterable[Record]) -> dict[str, dict[
     known_services = set[object]()
     for record in records:
         act, service, former = record.get("act"), record.get("service"), record.get("former")
-        if act == Event.MOVED_BY_OTHERS:
-            known_services.add(service)
-        elif act in _MOVES and service not in known_services:
-            known_services.add(service)
+        if act in _MOVES and service not in known_services:
             had = {former} if isinstance(former, int) else set[int]()
             by_rotation.setdefault(str(record.get("rotation")), {})[str(service)] = had
+        if act in _MOVES or act == Event.MOVED_BY_OTHERS:
+            known_services.add(service)
     return by_rotation
 
 

@@ -105,6 +105,10 @@ def records_of_outcome(
     done = outcome.result == Result.DONE
     event = Event.ALREADY_MIRRORED if done and message else event_of(action)
     reason = outcome.verdict.reason if outcome.verdict else action.reason
+    # The tasks' versions are listed for rollouts and forced revocations.
+    lists_tasks = event_of(action) in _ROLLS or (
+        isinstance(action, TendGeneration) and action.even_used
+    )
     for subject in subjects_of(action, author.instance, world.swarm):
         versions = world.swarm.versions_of(author.instance, subject.secret)
         body = author.body(
@@ -127,7 +131,7 @@ def records_of_outcome(
             if event == Event.ROLLING
             else None,
             tasks=task_counts_by_node(subject.service, versions, world.swarm)
-            if _record_needs_task_counts(action)
+            if lists_tasks
             else None,
         )
         yield body | credential_validity_fields(action, versions, world) if done else body
@@ -161,12 +165,6 @@ def failed_revocation_record(
         if version.revocation_request
         else {"kind": "bridge"},
     )
-
-
-def _record_needs_task_counts(action: Action) -> bool:
-    """Return whether the record lists the tasks' versions: for rollouts and forced revocations."""
-    revokes_used = isinstance(action, TendGeneration) and action.even_used
-    return revokes_used or event_of(action) in _ROLLS
 
 
 def _who_requested_action(

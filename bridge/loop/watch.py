@@ -89,11 +89,8 @@ class Observer:
         Args:
             wake: Wakes the loop.
         """
-        with (
-            self._watcher.watching(wake),
-            self._verifier.watching(wake),
-            self._rechecks.watching(wake),
-        ):
+        self._rechecks.wake = wake
+        with self._watcher.watching(wake), self._verifier.watching(wake):
             yield
 
     def wait_for_vault(self, seconds: float) -> None:

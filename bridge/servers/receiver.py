@@ -130,10 +130,9 @@ def apprise_service_for(receiver: Receiver) -> Any:
 
     # Apprise's log may quote the URL, so it is captured and never printed.
     log = logging.getLogger("apprise")
-    if not any(isinstance(handler, _CaptureHandler) for handler in log.handlers):
-        log.propagate = False
-        log.handlers = [_CaptureHandler()]
-        log.setLevel(logging.WARNING)
+    log.propagate = False
+    log.handlers = [_CaptureHandler()]
+    log.setLevel(logging.WARNING)
     import apprise  # noqa: PLC0415 - slow, see the module's docstring
 
     asset = apprise.AppriseAsset(

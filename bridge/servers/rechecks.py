@@ -18,8 +18,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -65,24 +64,16 @@ class PeriodicLoginChecks:
 
     Attributes:
         keeps_running: Whether this process stays to repeat the logins, unlike ``sync``.
+        wake: Called in any thread after each change of a result.
     """
 
     def __init__(self, clock: Callable[[], float] = boot_clock) -> None:
         self._clock = clock
         self.keeps_running = False
-        self._wake: Callable[[], object] = lambda: None
+        self.wake: Callable[[], object] = lambda: None
         self._logins: dict[tuple[str, Identity], _Login] = {}
         self._due: dict[Precheck, float] = {}
         self._threads: dict[Precheck, threading.Thread] = {}
-
-    @contextmanager
-    def watching(self, wake: Callable[[], object]) -> Iterator[None]:
-        """Call ``wake`` after each change of a result until the block exits."""
-        self._wake = wake
-        try:
-            yield
-        finally:
-            self._wake = lambda: None
 
     def remember_login(
         self,
@@ -163,7 +154,7 @@ class PeriodicLoginChecks:
         for login, refusal in zip(refused, confirmations, strict=True):
             login.refusal = refusal
         if refused or before != [login.inconclusive for login in logins]:
-            self._wake()
+            self.wake()
 
 
 def _try_login_and_return_refusal(precheck: Precheck, login: _Login) -> str | None:

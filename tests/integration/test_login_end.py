@@ -117,7 +117,7 @@ def test_a_secret_id_that_has_expired_is_named(lab):
         eventually(lambda: time.time() > end)
         # Vault itself removes an expired secret id only once a minute.
         lab.vault.put(f"auth/{mount}/role/bridge/secret-id/destroy", secret_id=ids[1])
-        vault.session.login.forget()
+        vault.session.login.revoke()
         for _ in range(2):
             with pytest.raises(LoginRefused, match="the bridge's secret id expired at"):
                 vault.login()

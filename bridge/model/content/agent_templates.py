@@ -51,7 +51,9 @@ def advice_for_vault_agent_template(template: str) -> str:
     call = "pkiCert" if "pkiCert" in template else "secret"
     steps.append(f"leave out `with {call}` and its `end`")
     if call == "pkiCert" or (source or "").startswith("pki:"):
-        expressions = _expressions(_certificate_fields(template, fields))
+        names = (_PKI_CERT_FIELDS.get(n, n) for n in (*fields, *_PKI_CERT_FIELD.findall(template)))
+        known = [name for name in dict.fromkeys(names) if name in _PKI_CERT_FIELDS.values()]
+        expressions = _expressions(known)
         # `pkiCert` ends each field with a newline, and Vault does not.
         steps.append(f"and write the fields as {expressions}, each on a line of its own")
     else:
@@ -61,12 +63,6 @@ def advice_for_vault_agent_template(template: str) -> str:
         " `base64Encode`, `base64Decode` and `toJSON` are `b64encode`, `b64decode`"
         " and `tojson`" + ("; each path needs a secret of its own" if len(requests) > 1 else "")
     )
-
-
-def _certificate_fields(template: str, fields: list[str]) -> list[str]:
-    """Return the fields of ``pki`` that stand for those in a template."""
-    names = (_PKI_CERT_FIELDS.get(n, n) for n in (*fields, *_PKI_CERT_FIELD.findall(template)))
-    return [name for name in dict.fromkeys(names) if name in _PKI_CERT_FIELDS.values()]
 
 
 def _expressions(fields: list[str]) -> str:

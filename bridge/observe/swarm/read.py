@@ -162,10 +162,9 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: ParseCache) -> 
         "task", raw_tasks, lambda raw: _parse_task(raw, down, node_ids)
     )
     del raw_tasks  # thousands of raw tasks take far more memory than the parsed ones
-    tasks = _mark_tasks_lost_in_reboot(tasks, task_ids_lost_in_reboot(tasks))
     valid_nodes, invalid_nodes = _parse_each("node", raw_nodes, _parse_node_without_address)
     all_nodes = () if invalid_nodes else tuple(sorted(valid_nodes, key=lambda node: node.id))
-    tasks = _mark_tasks_on_paused_nodes(with_finish_times_corrected(tasks), all_nodes)
+    tasks = _with_states_of_nodes(tasks, task_ids_lost_in_reboot(tasks), all_nodes)
     raw_secrets = swarm.secrets()
     parse_secret = parsed.cached(partial(_parse_secret, instance=instance))
     secrets, unread_secrets = _parse_each("secret", raw_secrets, parse_secret)
@@ -259,12 +258,8 @@ def _refresh_services(
     judged = _tasks_possibly_lost_in_reboot(observation.view, ids)
     if any(may_be_lost_in_reboot(task) and task.id not in judged for task in tasks):
         return None  # only the other tasks of its node show whether it has crashed
-    tasks = _mark_tasks_lost_in_reboot(
-        tasks, {task.id for task in judged.values() if task.rebooted}
-    )
-    tasks = _mark_tasks_on_paused_nodes(
-        with_finish_times_corrected(tasks), observation.view.all_nodes
-    )
+    rebooted = {task.id for task in judged.values() if task.rebooted}
+    tasks = _with_states_of_nodes(tasks, rebooted, observation.view.all_nodes)
     services = [
         service and _mark_if_changed_during_read(service, after)
         for service in map(_parse_service, raws)
@@ -460,13 +455,16 @@ def _node_id_and_hostname(raw: Json) -> tuple[str, str]:
     return _interned_string(raw["ID"]), _interned_string(raw["Description"]["Hostname"])
 
 
-def _mark_tasks_lost_in_reboot(tasks: Iterable[Task], ids: Collection[str]) -> list[Task]:
-    return [replace(task, rebooted=True) if task.id in ids else task for task in tasks]
-
-
-def _mark_tasks_on_paused_nodes(tasks: Iterable[Task], nodes: Iterable[Node]) -> list[Task]:
+def _with_states_of_nodes(
+    tasks: Iterable[Task], rebooted: Collection[str], nodes: Iterable[Node]
+) -> list[Task]:
+    """Mark the tasks that were lost in a reboot, given by their ids, or are on a paused node."""
+    tasks = [replace(task, rebooted=True) if task.id in rebooted else task for task in tasks]
     paused = {node.id for node in nodes if node.unavailable == "paused"}
-    return [replace(task, on_paused_node=True) if task.node in paused else task for task in tasks]
+    return [
+        replace(task, on_paused_node=True) if task.node in paused else task
+        for task in with_finish_times_corrected(tasks)
+    ]
 
 
 def _parse_secret(raw: Json, instance: str) -> DockerSecret:

@@ -168,10 +168,8 @@ class Vault:
 
     def ensure_fresh_token(self) -> None:
         """Log in, or renew the token if that is due. Any thread may call this; it may block."""
-        if self._login.current_token:
-            self._login.renew_if_due()
-        else:
-            self._login.token()
+        self._login.token()
+        self._login.renew_if_due()
 
     @property
     def seconds_until_renewal(self) -> float | None:

@@ -1,5 +1,9 @@
 """Reads many KV v2 paths at once: their names, and on OpenBao their metadata.
 
+With ``pagination_limit``, OpenBao cuts a plain list short and does not say so. But it denies a list
+that asks for more than that limit. So the first request asks for very many names, and only a folder
+that denies this is read page by page. HashiCorp Vault ignores both ``limit`` and ``after``.
+
 OpenBao's folders are polled with ``LIST detailed-metadata``. ``SCAN`` has no page limit, and needs
 a broader grant.
 """
@@ -10,6 +14,7 @@ import json
 import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from hashlib import blake2b
 from typing import Any
 from urllib.parse import quote
@@ -21,8 +26,7 @@ from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Prefix
 from bridge.servers.vault.answers import HttpError
 from bridge.servers.vault.kv import KvClient
-from bridge.servers.vault.listing import list_folder, scan_folder
-from bridge.servers.vault.session import Session, error_for_response
+from bridge.servers.vault.session import Session, data_of, error_for_response
 
 PAGE_SIZE = 500
 """Maximum names in one answer, which is then about 300 kB if each path has three versions."""
@@ -185,7 +189,7 @@ class PathLister:
         root = f"{prefix.mount}/metadata/{prefix.vault_path}"
         if self._scan_failed_at_login.get(prefix) != self._session.login.count:
             try:
-                scanned = scan_folder(self._session, root, retry=with_retries)
+                scanned = _scan_folder(self._session, root, retry=with_retries)
             except (HttpError, NotVault):  # a gateway may block it; lists work too
                 self._scan_failed_at_login[prefix] = self._session.login.count
             else:
@@ -222,3 +226,59 @@ class PathLister:
         return (
             self._kv.error_if_not_kv2(prefix.below("")) or refused if refused is absent else refused
         )
+
+
+NO_LIMIT = 1_000_000
+"""A ``limit`` that no folder reaches."""
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """The names in a folder, and the number of requests that a repetition takes."""
+
+    names: list[str]
+    requests: int = 1
+
+
+def list_folder(session: Session, folder: str, *, retry: bool) -> Listing:
+    """Return all names in a folder, given as an API path. Raises as ``Session.read`` does."""
+    if folder not in session.paged_folders:
+        try:
+            names = _request_names_in_folder(session, folder, f"list=true&limit={NO_LIMIT}", retry)
+        except HttpError as error:
+            if not error.forbidden:
+                raise
+            session.paged_folders.add(folder)
+        else:
+            # A warning about the unknown `limit` hides Vault's 404, which a plain list then gets.
+            if names:
+                return Listing(names)
+
+    page = _request_names_in_folder(session, folder, "list=true", retry)
+    names = list(page)
+    requests = 1
+    while page:
+        last = max(page)
+        requests += 1
+        try:
+            query = f"list=true&after={quote(last, safe='')}"
+            page = _request_names_in_folder(session, folder, query, retry)
+        except HttpError as error:
+            if error.not_found and error.body is not None and not error.errors:
+                break  # no name follows
+            raise
+        page = [name for name in page if name > last]  # a server without pages repeats them all
+        names += page
+    return Listing(names, requests)
+
+
+def _scan_folder(session: Session, folder: str, *, retry: bool) -> list[str]:
+    """Return all paths below a folder. A scan has no pages, so ``pagination_limit`` denies it."""
+    return _request_names_in_folder(session, folder, f"scan=true&limit={NO_LIMIT}", retry)
+
+
+def _request_names_in_folder(session: Session, folder: str, query: str, retry: bool) -> list[str]:
+    names = data_of(session.read(f"{quote(folder)}?{query}", with_retries=retry)).get("keys", [])
+    if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
+        raise VaultUnreachable(f"Vault's list of {folder} is not understood")
+    return names

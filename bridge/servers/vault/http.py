@@ -88,10 +88,6 @@ _RENEWALS = ("sys/leases/renew", "auth/token/renew-self", "auth/token/renew-acce
 _DATABASE_PATH = re.compile(r"sys/leases/renew|.+/(creds|sts|rotate-role)/[^/]+")
 
 
-class _WrongAddressPrefix(VaultUnreachable):
-    """Requests reach Vault with the path prefix of its address still on them."""
-
-
 class RateLimit:
     """Spaces the requests of all connections to one Vault, and holds their shared state.
 
@@ -259,7 +255,7 @@ class Http:
             return body
         refused = HttpError(answer, body, prefix=self._prefix)
         if self._may_mean_wrong_address_prefix(refused):
-            raise _WrongAddressPrefix(
+            raise VaultUnreachable(
                 f"Vault at {self._settings.address} does not know the path {self._prefix}/v1/",
                 hint="let the reverse proxy strip that prefix, or leave it out of the address",
                 everywhere=True,
@@ -271,14 +267,6 @@ class Http:
         """Return whether a 404 is ambiguous: outside ``/v1/`` OpenBao answers as for no secret."""
         is_bare = refused.not_found and refused.body == {"errors": []}
         return is_bare and bool(self._prefix) and not self._limit.prefix_works
-
-    def _raise_if_address_prefix_is_wrong(self) -> None:
-        try:
-            self.health()
-        except _WrongAddressPrefix:
-            raise
-        except NotVault:
-            return  # a gateway may block this path alone
 
     @property
     def proxied(self) -> bool:
@@ -329,7 +317,8 @@ class Http:
                 RequestOutcome.UNAVAILABLE if refused.is_transient else RequestOutcome.REFUSED
             )
             if self._may_mean_wrong_address_prefix(refused):
-                self._raise_if_address_prefix_is_wrong()
+                with suppress(NotVault):  # a gateway may block this path alone
+                    self.health()  # it raises if the prefix is wrong
             # In both cases nothing was done, so a write may be repeated too.
             if refused.is_standby_behind and (pause := next(pauses, 0.0)):
                 self.cancellation.sleep(pause)

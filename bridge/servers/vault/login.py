@@ -190,17 +190,8 @@ class Login:
         token = self._token
         return token.text if token else ""
 
-    def forget(self, dead_token: str = "") -> None:
-        """Forget the token; the next call logs in.
-
-        Without an argument this never blocks, so a hung login does not delay the exit.
-
-        Args:
-            dead_token: Forget only this token, since another thread may have replaced it already.
-        """
-        if not dead_token:
-            self._token = None
-            return
+    def forget(self, dead_token: str) -> None:
+        """Forget a token, unless another thread has replaced it already; the next call logs in."""
         with self._lock:
             if self._token and self._token.text == dead_token:
                 if self._token.ttl and self._auth.bearer_file:

@@ -11,16 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from bridge.errors import NotVault, VaultRefused
 from bridge.model.versions.documents import IssuerDocument
+from bridge.servers.vault import Vault
 from bridge.sources.pki import chain
 from bridge.sources.pki.names import host_names
 from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, PkiRole
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
 
 
 class _CachedIssuer(NamedTuple):

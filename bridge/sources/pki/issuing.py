@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from cryptography.hazmat.primitives.serialization import (
     BestAvailableEncryption,
@@ -20,13 +20,11 @@ from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.labels import CHAIN, CHAIN_EXPIRES, EXPIRES
+from bridge.servers.vault import Vault
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki import chain, keystore, requests
 from bridge.sources.pki.checks import clock_skew_message
 from bridge.sources.pki.source import PkiRole
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
 
 
 def prepare_certificate_issuing(

@@ -28,7 +28,7 @@ class _Http:
     def api(self, _token: str = "") -> HvacAdapter:
         return HvacAdapter(lambda method, *_: getattr(self, method)())
 
-    def post(self) -> dict[str, Any]:
+    def post(self, *_: Any) -> dict[str, Any]:
         self.logins += 1
         assert self.go_on.wait(60)
         return {"auth": {"client_token": f"token-{self.logins}", "lease_duration": 60}}
@@ -86,7 +86,7 @@ def test_shutdown_does_not_wait_for_a_hung_login(login: Login, http: _Http) -> N
         hanging = threads.submit(login.token)
         eventually(lambda: http.logins == 1)
         try:
-            threads.submit(login.forget).result(10)
+            threads.submit(login.revoke).result(10)
             assert not hanging.done()
         finally:
             http.go_on.set()
