@@ -134,7 +134,6 @@ class Kind(ABC, Generic[S, M]):
 
     def parts(self, section: M, namespace: str) -> Mapping[str, Any]:
         """Return further arguments of ``Content`` from the section."""
-        del section, namespace
         return {}
 
     def config_errors(
@@ -146,7 +145,6 @@ class Kind(ABC, Generic[S, M]):
             secret: The secret's raw data, which may not have passed the schema.
             document: The whole file.
         """
-        del name, secret, document
         yield from ()
 
     def conflicts(self, secrets: Mapping[str, Mapping[str, Any]]) -> ValidationErrors:
@@ -155,7 +153,6 @@ class Kind(ABC, Generic[S, M]):
         Args:
             secrets: The raw data of each secret, by name, in file order.
         """
-        del secrets
         yield from ()
 
     # --- Vault ------------------------------------------------------------------------------------
@@ -177,7 +174,6 @@ class Kind(ABC, Generic[S, M]):
 
         Sources of one folder are then read by ``read_metadata_together``.
         """
-        del source
         return None
 
     def read_metadata_together(
@@ -196,7 +192,6 @@ class Kind(ABC, Generic[S, M]):
 
     def folder_rules(self, folder: Folder) -> tuple[Rule, ...]:
         """Return the rules for ``read_metadata_together``; None to read sources one by one."""
-        del folder
         return ()
 
     def read_version(self, vault: Vault, version: Identity) -> Mapping[str, Any] | None:
@@ -220,12 +215,10 @@ class Kind(ABC, Generic[S, M]):
         Raises:
             VaultRefused: ``PermissionDenied`` without ``outline_rule``.
         """
-        del vault, version
         return None
 
     def outline_rule(self, source: S) -> Rule | None:
         """Return the rule for ``outline``; None if there is none."""
-        del source
         return None
 
     def prepare(
@@ -246,7 +239,6 @@ class Kind(ABC, Generic[S, M]):
         This only reads, so a broken template is found without issuing anything. Raises as
         ``Vault`` does.
         """
-        del vault, source, content
         return None
 
     def rotation(
@@ -261,7 +253,6 @@ class Kind(ABC, Generic[S, M]):
 
     def revoked_issuer(self, vault: Vault, source: S, leased: Leased) -> str | None:
         """Return the name of a revoked issuer of such a credential; None if none is known."""
-        del vault, source, leased
         return None
 
     def revoke(self, vault: Vault, source: S, leased: Leased) -> None:
@@ -276,19 +267,16 @@ class Kind(ABC, Generic[S, M]):
 
     def custody_rules(self, source: S) -> tuple[Rule, ...]:
         """Return the rules for the custody token that creates a credential."""
-        del source
         return ()
 
     def writer_rules(self, source: S) -> tuple[Rule, ...]:
         """Return the rules for a pipeline that writes leased credentials there."""
-        del source
         return ()
 
     def check(
         self, vault: Vault, source: S, document: Document, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Yield the findings about a source; ``document`` comes from ``read_metadata``."""
-        del vault, source, document, desired, now
         yield from ()
 
 
