@@ -239,7 +239,7 @@ def test_a_socket_that_we_may_not_use_comes_with_the_remedy(
     def refuse(*_: object, **__: object) -> None:
         raise requests.exceptions.ConnectionError("PermissionError(13, 'Permission denied')")
 
-    monkeypatch.setattr(requests.Session, "get", refuse)
+    monkeypatch.setattr(requests.Session, "request", refuse)
     swarm = Swarm(DockerSettings("unix:///run/x/docker.sock"))
     with pytest.raises(
         SwarmUnreachable, match="the bridge's user may not use the socket"
