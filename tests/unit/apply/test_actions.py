@@ -198,14 +198,14 @@ def test_mirroring_gives_way_to_services_that_wait_for_a_turn(has_queue, decidin
     creations = [
         CreateSecret(
             secret=name,
-            identity=identity(1),
+            identity=identity(number),
             content=wanted(name).content,
-            docker_name=f"{name}_v1",
-            labels=identity_labels("default", name, identity(1)),
+            docker_name=f"{name}_v{number}",
+            labels=identity_labels("default", name, identity(number)),
             reason=Reason.NEW_VERSION,
             why="new",
         )
-        for name in "abcdef"
+        for number, name in enumerate("abcdef", start=1)
     ]
     waiting = Hold(secret="db", service="api", reason=Reason.WAITING_FOR_TURN, message="")
     holds = (waiting,) if has_queue else ()
