@@ -152,7 +152,7 @@ class Model(Claims, Withdrawals):
             observed = self.former.swarm.version_by_id[version.id]
             if version.good or is_rollback or observed.finished_rollout_to(service_id):
                 continue
-            is_another_try = observed.failed or service_id in observed.quarantines
+            is_another_try = observed.failure_cleared_at or service_id in observed.quarantines
             if is_another_try and self.has_not_recovered(service_id):
                 continue  # in an outage, another try of a version waits for no wave
             for other in view.services:
