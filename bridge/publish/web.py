@@ -136,7 +136,6 @@ class _Listener:
         self._pages = pages
         self._log = log
         self._stopping = threading.Event()
-        self._lock = threading.Lock()
         self._server: WebServer | None = None
         self._logged_message = ""
         self._thread = threading.Thread(target=self._run, name="http", daemon=True)
@@ -145,9 +144,8 @@ class _Listener:
     def close(self) -> None:
         """Stop the server and wait for the thread."""
         self._stopping.set()
-        with self._lock:
-            if self._server is not None:
-                self._server.stop()
+        if self._server is not None:
+            self._server.stop()
         self._thread.join(THREAD_EXIT_TIMEOUT)
 
     def _run(self) -> None:
@@ -199,29 +197,23 @@ class _Listener:
                 return HttpResponse.of_text("there is nothing here", 404)
             return self._web.answer(page, query, headers.get("accept", ""))
 
-        addresses = socket.getaddrinfo(
+        family, _, _, _, address = socket.getaddrinfo(
             settings.host, settings.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
-        )
-        family, _, _, _, address = addresses[0]
+        )[0]
         dual_stack = settings.host == "::" and socket.has_dualstack_ipv6()
-        listener = socket.create_server(
+        with socket.create_server(
             address[:2], family=family, backlog=BACKLOG, dualstack_ipv6=dual_stack
-        )
-        server = WebServer(respond, tls_context, self._log)
-        with self._lock:
+        ) as listener:
+            # `close` sets its flag before it reads the server, so one of the two sees the other.
+            self._server = WebServer(respond, tls_context, self._log)
             if self._stopping.is_set():
-                listener.close()
                 return
-            self._server = server
-        host, port = listener.getsockname()[:2]
-        self._logged_message = ""
-        scheme = "https" if tls_context else "http"
-        url_host = f"[{host}]" if ":" in host else host
-        self._log.info(Event.HTTP_LISTENING, address=f"{scheme}://{url_host}:{port}")
-        try:
-            server.run(listener)
-        finally:
-            listener.close()
+            host, port = listener.getsockname()[:2]
+            self._logged_message = ""
+            scheme = "https" if tls_context else "http"
+            url_host = f"[{host}]" if ":" in host else host
+            self._log.info(Event.HTTP_LISTENING, address=f"{scheme}://{url_host}:{port}")
+            self._server.run(listener)
 
     def _log_failure(self, message: str) -> None:
         """Log why the server cannot listen, unless the same message was logged last."""

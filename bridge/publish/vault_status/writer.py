@@ -210,8 +210,10 @@ class StatusWriter:
         has_more = has_more or self._annotations.attempt_due_writes(
             dict(self._unannotated), self._write_summary_to_kv_metadata
         )
+        # A surplus page stays: the policy allows no deletion there, and readers ignore it.
+        obsolete = (key for key in self._copies.unwanted_keys() if key.startswith(SECRETS))
         has_more = has_more or self._removals.attempt_due_writes(
-            self._keys_to_delete_or_list(), self._remove_or_list_documents
+            dict.fromkeys(obsolete if self._listed else [SECRETS]), self._remove_or_list_documents
         )
         self._log_errors()
         return has_more
@@ -258,8 +260,8 @@ class StatusWriter:
             self._stored_heartbeat = self._store.write(path, asdict(heartbeat), stored.version)
 
     def _log_errors(self) -> None:
-        backlogs = (self._heartbeats, self._documents, self._annotations, self._removals)
-        errors = [backlog.error for backlog in (*backlogs, self._pages)]
+        backlogs = self._heartbeats, self._documents, self._annotations, self._removals, self._pages
+        errors = [backlog.error for backlog in backlogs]
         errors.append(_CONFLICT if self._clock() < self._conflict_until else "")
         previous = self._errors or [""] * len(errors)
         for message in {
@@ -369,11 +371,6 @@ class StatusWriter:
         with suppress(JsonLimitExceeded):  # plain if possible, for people
             return self._store.write(path, data, cas)
         return self._store.write(path, pack_as_string(data), cas)
-
-    def _keys_to_delete_or_list(self) -> dict[str, object]:
-        # A surplus page stays: the policy allows no deletion there, and readers ignore it.
-        obsolete = (key for key in self._copies.unwanted_keys() if key.startswith(SECRETS))
-        return dict.fromkeys(obsolete if self._listed else [SECRETS])
 
     def _remove_or_list_documents(self, key: str) -> None:
         if key != SECRETS:

@@ -94,8 +94,6 @@ def status(bridge_state: BridgeState) -> HttpResponse:
         and leader_report is not None
         and leader_report.plan is not None
     ):
-        leader = {"leader": leader_json(report.holder)}
-        credential = {"credential": own_credential_expiry_json(report.login_expires_at)}
         states = status_json(leader_report.plan.conditions)
         states |= instance_holds_json(leader_report.plan.holds)
         requests = None
@@ -103,9 +101,16 @@ def status(bridge_state: BridgeState) -> HttpResponse:
             swarm, configured = leader_report.world.swarm, bridge_state.settings.vault.requests
             states = with_aliases(states, swarm, bridge_state.desired.instance)
             requests = requests_status(swarm, configured=configured is not None)
-        vault = {"vault_asked": True, "vault": vault_data_origin_json(None, was_vault_read=True)}
-        answers = {"requests": asdict(requests) if requests else None}
-        return HttpResponse.of_json(states | leader | credential | vault | answers)
+        return HttpResponse.of_json(
+            {
+                **states,
+                "leader": leader_json(report.holder),
+                "credential": own_credential_expiry_json(report.login_expires_at),
+                "vault_asked": True,
+                "vault": vault_data_origin_json(None, was_vault_read=True),
+                "requests": asdict(requests) if requests else None,
+            }
+        )
     if report is None:
         message = "no cycle has ended yet"
     elif bridge_state.cycle_error:

@@ -176,10 +176,8 @@ def _outage_problems(outage: Outage, error: str, now: float) -> dict[Problem, st
     return problems
 
 
-def _problems_from_holds(
-    plan: Plan, failed: Collection[Problem]
-) -> tuple[tuple[Problem, str], ...]:
-    """Return a problem and its message for each hold that needs an operator.
+def _problems_from_holds(plan: Plan, failed: Collection[Problem]) -> Iterator[tuple[Problem, str]]:
+    """Yield a problem and its message for each hold that needs an operator.
 
     Warnings that a lease is in danger are included too. A hold is left out if it only results from
     one of the failures in ``failed``, which have their own notification. If many paths vanish from
@@ -189,7 +187,12 @@ def _problems_from_holds(
     holds = [h for h in plan.holds if not (h.waits or _is_reported_as_failure(h, failing))]
     many = any(hold.reason == Reason.MANY_MISSING for hold in holds)
     dangers = (n for n in plan.notices if n.reason in _NOTICES_OF_DANGER)
-    return tuple((_problem_from_hold(hold, many=many), hold.message) for hold in (*holds, *dangers))
+    for hold in (*holds, *dangers):
+        event = Topic.LEASE_DANGER if hold.reason.family == ReasonFamily.LEASE else Topic.HELD
+        if hold.reason == Reason.RELEASE_ROLLED_BACK:
+            event = Topic.FAILED  # the service's team wrongly believes that its release is live
+        cause = Reason.MANY_MISSING if many and hold.reason in GONE_FROM_VAULT else hold.reason
+        yield Problem(ProblemSubject(event, hold.secret, hold.service), cause), hold.message
 
 
 def _problems_of_secret(condition: Condition) -> Iterator[tuple[Problem, str]]:
@@ -219,14 +222,6 @@ def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) ->
     if hold.reason == Reason.FAILED_ELSEWHERE:
         return any(secret == hold.secret for secret, _ in failing)
     return bool(hold.service) and (hold.secret, hold.service) in failing
-
-
-def _problem_from_hold(hold: Hold, *, many: bool) -> Problem:
-    event = Topic.LEASE_DANGER if hold.reason.family == ReasonFamily.LEASE else Topic.HELD
-    if hold.reason == Reason.RELEASE_ROLLED_BACK:
-        event = Topic.FAILED  # the service's team wrongly believes that its release is live
-    cause = Reason.MANY_MISSING if many and hold.reason in GONE_FROM_VAULT else hold.reason
-    return Problem(ProblemSubject(event, hold.secret, hold.service), cause)
 
 
 def _one_off_event(outcome: Outcome, world: World, instance: str) -> OneOffEvent | None:

@@ -102,7 +102,14 @@ def messages_of(
     problems = {p: text for p, text in problems.items() if receiver.concerns(p.subject.secret)}
     state = _with_current_problems(receiver, former, problems, facts.at)
     if former.began is None:
-        return (), _with_inherited_problems(receiver, state, facts)
+        # This process has just become the leader, and the previous one may have reported these. A
+        # lost credential that is being replaced may be no problem now, but needs its *recovered*.
+        lost = filter(receiver.concerns, _secrets_with_lost_credential(facts) & facts.rolling)
+        dangers = (
+            Problem(ProblemSubject(Topic.LEASE_DANGER, name, ""), Reason.LEASE_VANISHED)
+            for name in lost
+        )
+        return (), replace(state, inherited=frozenset((*state.since, *dangers)))
     state = _with_recovery_times(state, {*rolling, *_secrets_with_lost_credential(facts)}, facts.at)
     messages: list[Message] = []
     for step in (_notify_problems, _notify_recoveries, _notify_one_off_events):
@@ -113,25 +120,6 @@ def messages_of(
 
 def _secrets_with_lost_credential(facts: CycleFacts) -> set[str]:
     return {name for name, condition in facts.conditions.items() if condition.has_lost_credential}
-
-
-def _with_inherited_problems(
-    receiver: Receiver, state: ReceiverState, facts: CycleFacts
-) -> ReceiverState:
-    """Mark all current problems as inherited, because this process has just become the leader.
-
-    The previous leader may have reported them already.
-
-    A revoked or expired credential is marked too, if its replacement is being rolled out. It may
-    not be among the current problems, but its recovery must still be reported.
-    """
-    inherited = set(state.since)
-    for name in _secrets_with_lost_credential(facts) & facts.rolling:
-        if receiver.concerns(name):
-            inherited.add(
-                Problem(ProblemSubject(Topic.LEASE_DANGER, name, ""), Reason.LEASE_VANISHED)
-            )
-    return replace(state, inherited=frozenset(inherited))
 
 
 def _outage_recovery_messages(

@@ -17,7 +17,6 @@ from bridge.model.vault.view import writer_of
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.overlap import LiveVersions, overlaps
 from bridge.model.versions.source import Source
-from bridge.model.versions.version_name import short_name
 from bridge.report.page.times import ago, two_unit_duration
 from bridge.report.page.view import (
     OverlapBand,
@@ -80,20 +79,13 @@ def _rotation_of(version: SecretVersion, overlap: TimeSpan | None, document: obj
     if in_vault and in_vault.created == identity.created:  # else Vault has reused the number
         writer = writer_of(dict(in_vault.created_by))
     return Rotation(
-        version=identity.version,
-        id=version.rotation,
+        version=version,
         by=writer,
         created=parse_seconds(identity.created, version.created),
-        mirrored=version.created,
         begun=history.started_at,
         good=parse_seconds_or_none(version.confirmed),
         retired_at=history.out_of_use_at,
         both=overlap,
-        is_quarantined=version.quarantined,
-        unchanged=version.content_dates.unchanged,
-        oldest_file=version.content_dates.oldest or None,
-        name=version.name,
-        adopted=bool(version.adopted),
     )
 
 
@@ -145,7 +137,7 @@ def timeline_of(rotations: Sequence[Rotation], now: float) -> Timeline | None:
 def _event_times(rotation: Rotation) -> list[float]:
     milestones = (
         rotation.created,
-        rotation.mirrored,
+        rotation.version.created,
         rotation.begun,
         rotation.good,
         rotation.retired_at,
@@ -156,7 +148,7 @@ def _event_times(rotation: Rotation) -> list[float]:
 
 
 def _timeline_lane_label(rotation: Rotation) -> str:
-    name = short_name(rotation.name, rotation.version)
+    name = rotation.version.name.short
     # The names of a secret's versions differ at the end.
     return name if len(name) <= _LONGEST_LABEL else f"…{name[1 - _LONGEST_LABEL :]}"
 
@@ -184,9 +176,7 @@ def _timeline_lane(rotation: Rotation, index: int, axis: Axis, now: float) -> Ti
         if axis(until) > axis(since)
     )
     y = _TOP + _LANE_HEIGHT * index + (_LANE_HEIGHT - _BAR_HEIGHT) / 2
-    return TimelineLane(
-        rotation.version, y, segments, rotation.is_quarantined, _timeline_lane_label(rotation)
-    )
+    return TimelineLane(_timeline_lane_label(rotation), y, segments, rotation.version.quarantined)
 
 
 def _overlap_band(overlap: TimeSpan, index: int, axis: Axis, now: float) -> OverlapBand:

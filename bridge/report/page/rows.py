@@ -211,7 +211,7 @@ def _task_counts(
             task_versions = (names[id_] for id_ in task.secret_ids if id_ in names)
             (running if task.running else others)[next(task_versions, None)] += 1
     return tuple(
-        TaskCount(version.number if version else None, running[version], others[version], version)
+        TaskCount(version, running[version], others[version])
         for version in dict.fromkeys((*names.values(), None))
         if running[version] or others[version]
     )
@@ -223,7 +223,9 @@ def _rollout_progress(condition: Condition, context: RowContext) -> tuple[int, i
     services = context.services_of(condition)
     wanted = sum(service.desired_tasks for service in services)
     counts = _task_counts(condition.name, services, context)
-    updated = sum(count.running for count in counts if count.version == newest)
+    updated = sum(
+        count.running for count in counts if count.version and count.version.number == newest
+    )
     return (min(updated, wanted), wanted) if wanted and newest is not None else None
 
 

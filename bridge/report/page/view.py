@@ -13,6 +13,7 @@ from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import TimeSpan
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.version_name import VersionName
 from bridge.report.status.aliases import AliasSummary
 from bridge.report.status.one_secret import StoredNote
@@ -93,10 +94,9 @@ class TaskCount:
         others: How many are starting or stopping.
     """
 
-    version: int | None
+    version: VersionName | None
     running: int
     others: int
-    name: VersionName | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -125,33 +125,21 @@ class Rotation:
     """The history of one rotation, read from the labels of its version.
 
     Attributes:
-        id: Name of the rotation, the same in log, metrics and evidence.
         by: Who wrote the version, from Vault or the path's own metadata; may be empty.
         created: When Vault created the version.
-        mirrored: When its Docker secret was created.
         begun: When the first service was rolled to it.
         good: When every service had converged and baked on it.
         retired_at: When the version became unused, or its credential expired or was revoked.
         both: The period in which this version and the previous one were both valid, or both in use.
-        is_quarantined: Whether it is quarantined, for all services or for one.
-        unchanged: Whether the version repeats earlier content, and so is not a real rotation.
-        oldest_file: Which of the secret's ``files`` has the oldest content; None without ``files``.
     """
 
-    version: int
-    id: str
+    version: SecretVersion
     by: str
     created: float
-    mirrored: float
     begun: float | None
     good: float | None
     retired_at: float | None
     both: TimeSpan | None
-    is_quarantined: bool
-    unchanged: bool = False
-    oldest_file: str | None = None
-    name: VersionName | None = None
-    adopted: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,13 +153,12 @@ class TimelineSegment:
 
 @dataclass(frozen=True, slots=True)
 class TimelineLane:
-    """The timeline's row for one version; ``is_quarantined`` says whether it is quarantined."""
+    """The timeline's row for one version."""
 
-    version: int
+    label: str
     y: float
     segments: tuple[TimelineSegment, ...]
     is_quarantined: bool
-    label: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

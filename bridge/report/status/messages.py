@@ -147,16 +147,7 @@ def _hidden_warnings_about_restored_file(condition: Condition) -> Iterator[_Mess
 def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterator[str]:
     by_secret = group_by_key((m.secret.name, m) for m in messages if m.may_have_next_steps)
     leading = {name: min(own, key=_Message.root_cause_first) for name, own in by_secret.items()}
-    for alike in _grouped_by_cause(messages):
-        yield from _lines_of_one_cause(alike)
-        secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
-        # The first step only reads the log. The later ones set the service's `kind`, so show all.
-        needs_all = layout == _StepLayout.ONLY_FIRST and alike[0].reason == Reason.KIND_UNKNOWN
-        yield from _step_lines(secrets, _StepLayout.SEPARATE_LINES if needs_all else layout)
-
-
-def _grouped_by_cause(messages: Sequence[_Message]) -> Iterable[list[_Message]]:
-    """Group the messages on a write that affects several secrets, and otherwise equal messages."""
+    # The messages on a write that affects several secrets form one group, as do equal messages.
     writes = shared_bad_writes({m.secret.name: m.secret for m in messages}.values())
     shared = {secrets[0].bad_write for secrets in writes}
     by_cause: dict[Hashable, list[_Message]] = {}
@@ -165,7 +156,12 @@ def _grouped_by_cause(messages: Sequence[_Message]) -> Iterable[list[_Message]]:
         if message.reason == message.secret.reason and message.secret.bad_write in shared:
             cause = message.secret.bad_write
         by_cause.setdefault(cause, []).append(message)
-    return by_cause.values()
+    for alike in by_cause.values():
+        yield from _lines_of_one_cause(alike)
+        secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
+        # The first step only reads the log. The later ones set the service's `kind`, so show all.
+        needs_all = layout == _StepLayout.ONLY_FIRST and alike[0].reason == Reason.KIND_UNKNOWN
+        yield from _step_lines(secrets, _StepLayout.SEPARATE_LINES if needs_all else layout)
 
 
 def _lines_of_one_cause(messages: Sequence[_Message]) -> list[str]:

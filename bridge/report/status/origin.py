@@ -20,8 +20,12 @@ def leader_json(holder: LeaderLeaseHolder | None) -> dict[str, Any] | None:
     if holder is None:
         return None
     period = holder.watch_period or None
-    document = {"host": holder.host, "renewed": holder.at, "watch_period": period}
-    return {**document, "ended": holder.has_exited}
+    return {
+        "host": holder.host,
+        "renewed": holder.at,
+        "watch_period": period,
+        "ended": holder.has_exited,
+    }
 
 
 def has_leases(conditions: Iterable[Condition]) -> bool:

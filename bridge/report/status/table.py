@@ -55,7 +55,9 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "created": timestamp_or_none(condition.created),
                 "failing": list(condition.failing_services),
                 "cause": condition.root_reason,
-                "to_do": _to_do_text(condition),
+                "to_do": ""
+                if condition.state == State.ROLLING
+                else next_step(without_lease_ids(condition)),
                 "stale_deploy": _stale_deploy_message(condition),
                 "unchecked": condition.unchecked,
                 "overdue": condition.overdue,
@@ -93,10 +95,6 @@ def _stale_deploy_message(condition: Condition) -> str | None:
     if condition.reason == Reason.STALE_DEPLOY:
         return condition.message
     return next((f.message for f in condition.outranked if f.reason == Reason.STALE_DEPLOY), None)
-
-
-def _to_do_text(condition: Condition) -> str:
-    return "" if condition.state == State.ROLLING else next_step(without_lease_ids(condition))
 
 
 def _lease_json(lease: LeaseCondition) -> dict[str, Any]:
@@ -154,7 +152,13 @@ def print_status(
         spare = ("CHANGED", "AGE", "TTL", *_EXPIRY_TITLES.values(), "REASON", "TASKS")
         print_table(_status_table(shown, now, wide=wide), console, spare=spare)
     holds = tuple(holds)
-    lines = list(_omitted_secrets_lines(len(conditions) - len(shown), len(shown)))
+    lines = []
+    if omitted := len(conditions) - len(shown):
+        which = f"{omitted} more" if shown else f"All {omitted}"
+        lines.append(
+            f"{which} secrets are up to date on all their services; `vault-bridge status --all`"
+            " lists them."
+        )
     lines += overview_lines(conditions, holds)
     lines += _vault_outage_lines(conditions, holds, now)
     for condition in shown:
@@ -240,13 +244,6 @@ def _is_up_to_date(condition: Condition) -> bool:
     services = all(service.reason == Reason.UP_TO_DATE for service in condition.services)
     has_warning = condition.overdue or condition.unchecked
     return condition.reason == Reason.UP_TO_DATE and services and not has_warning
-
-
-def _omitted_secrets_lines(count: int, shown: int) -> Iterator[str]:
-    """Yield a line that counts the secrets omitted from the table, if there are any."""
-    if count:
-        which = f"{count} more secrets are" if shown else f"All {count} secrets are"
-        yield f"{which} up to date on all their services; `vault-bridge status --all` lists them."
 
 
 def _vault_outage_lines(

@@ -428,9 +428,11 @@ def _parse(kind: Any, data: object) -> Any:
         return data
     if origin is tuple and isinstance(data, list | tuple):
         return tuple(_parse(parts[0], item) for item in data)
-    if origin is dict and isinstance(data, dict):
+    if not isinstance(data, dict):
+        raise TypeError(kind)
+    if origin is dict:
         return {key: _parse(parts[1], value) for key, value in data.items()}
-    if isinstance(kind, type) and is_dataclass(kind) and isinstance(data, dict):
-        types = _field_types(kind)
-        return kind(**{key: _parse(types[key], data[key]) for key in types if key in data})
-    raise TypeError(kind)
+    if not (isinstance(kind, type) and is_dataclass(kind)):
+        raise TypeError(kind)
+    types = _field_types(kind)
+    return kind(**{key: _parse(types[key], data[key]) for key in types.keys() & data})

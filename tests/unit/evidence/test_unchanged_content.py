@@ -96,7 +96,8 @@ def test_only_new_content_is_notified_as_rotated():
 def test_the_page_marks_the_version():
     _, world = second_version_is_good(unchanged=True)
     rotations = rotations_of(world.swarm.versions_of("default", "db"), {})
-    assert [(each.version, each.unchanged) for each in rotations] == [(2, True), (1, False)]
+    versions = [each.version for each in rotations]
+    assert [(v.name.number, v.content_dates.unchanged) for v in versions] == [(2, True), (1, False)]
 
 
 def test_the_page_names_the_unchanged_one_of_several_files():
@@ -104,4 +105,5 @@ def test_the_page_names_the_unchanged_one_of_several_files():
     shop.write()
     shop.write(user="u2")
     newest, _ = rotations_of(shop.look().versions_of("default", "db"), {})
-    assert (newest.unchanged, newest.oldest_file) == (True, "password")
+    dates = newest.version.content_dates
+    assert (dates.unchanged, dates.oldest) == (True, "password")

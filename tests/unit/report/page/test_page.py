@@ -268,7 +268,7 @@ def test_roll_shows_progress_and_tasks_by_version() -> None:
     assert (row.secret.running_version, row.secret.vault_version, row.moved) == (7, 8, (2, 6))
     assert row.details
     api, worker = row.details.services
-    assert [(c.version, c.running, c.others) for c in api.tasks] == [(8, 2, 1), (7, 1, 1)]
+    assert [(c.version.number, c.running, c.others) for c in api.tasks] == [(8, 2, 1), (7, 1, 1)]
     assert [(c.version, c.running, c.others) for c in worker.tasks] == [(7, 2, 0)]
     assert row.details.remedy == ""
 
@@ -320,8 +320,8 @@ def test_details_show_remedy_writer_and_marks() -> None:
     assert row.details
     assert "`vault-bridge retry report_db_password`" in row.details.remedy
     newest = row.details.rotations[0]
-    assert (newest.version, newest.by, newest.is_quarantined) == (5, WRITER, True)
-    assert re.fullmatch(r"report_db_password@5-[a-z2-7]{4}", newest.id)
+    assert (newest.version.name.number, newest.by, newest.version.quarantined) == (5, WRITER, True)
+    assert re.fullmatch(r"report_db_password@5-[a-z2-7]{4}", newest.version.rotation)
     (mark,) = row.details.marks
     assert mark.what == "v5 on report_worker set aside: it failed"
     assert "exited with code 1" in mark.why
@@ -390,7 +390,7 @@ def test_versions_of_a_path_are_in_use_together_while_services_are_rolled() -> N
     )
     kept = _version(path, 1, NOW - 900, page_scenes.PATH_CREATED)
     (newest, _) = _rotations(failed, kept)
-    assert newest.is_quarantined
+    assert newest.version.quarantined
     assert newest.both == TimeSpan(NOW - 290, NOW - 180)
     # Another service has converged on it, and keeps it.
     assert rotations_of((failed, kept), {}, {failed.id})[0].both == TimeSpan(NOW - 290, None)
@@ -401,7 +401,9 @@ def test_the_drawing_has_a_lane_for_each_version_and_stays_within_its_box() -> N
         assert row.details
         drawn = row.details.timeline
         assert drawn
-        assert [lane.version for lane in drawn.lanes] == [r.version for r in row.details.rotations]
+        assert [lane.label for lane in drawn.lanes] == [
+            r.version.name.short for r in row.details.rotations
+        ]
         for lane in drawn.lanes:
             assert all(s.x >= 0 and s.x + s.width <= WIDTH for s in lane.segments)
         assert all(band.y + band.height <= drawn.height for band in drawn.bands)
