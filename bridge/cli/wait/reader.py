@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from math import inf
 
@@ -18,11 +19,10 @@ from bridge.cli.wait.locations import (
     split_mount_and_path,
     vault_time,
 )
-from bridge.cli.wait.trigger import TriggerWriter
-from bridge.errors import Exit, VaultError, VaultRefused
+from bridge.errors import Exit, LoginRefused, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import StatusSettings
 from bridge.model.reasons import Reason
-from bridge.model.text.times import parse_seconds
+from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import KvDocument
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
@@ -31,6 +31,7 @@ from bridge.report.vault_status.documents import (
     HeartbeatDocument,
     Index,
     SecretStatus,
+    TriggerEntry,
     Version,
     parse_status_document,
 )
@@ -44,7 +45,12 @@ from bridge.report.vault_status.verdict import (
     with_time_of_next_vault_read,
 )
 from bridge.servers.vault import Vault
-from bridge.servers.vault.documents import KvDocumentStore, StoredDocument
+from bridge.servers.vault.documents import (
+    CheckAndSetFailed,
+    KvDocumentStore,
+    StoredDocument,
+    mount_and_engine_type_of,
+)
 from bridge.sources.kv.metadata import parse_kv_metadata
 from bridge.sources.kv.source import KvPath
 
@@ -82,7 +88,7 @@ class RotationStatusReader:
             mounts = list(dict.fromkeys((*own, StatusSettings().mount)))
             self._locations, self._unknown_locations = default_locations(vault, path, mounts)
         self._indexes: dict[str, tuple[StoredDocument, StoredDocument]] = {}
-        self._triggers = TriggerWriter(vault, path, warn)
+        self._triggers = _TriggerWriter(vault, path, warn)
         self._has_waited = False
         self._started = inf
         # The token may not see a role's engine, but a status says what the path is.
@@ -306,3 +312,94 @@ def with_answering_swarms(lines: Sequence[str], verdicts: Verdicts) -> list[str]
 def _find_version(document: KvDocument, number: int) -> Version | None:
     kv_version = document.versions.get(number)
     return Version(number, kv_version.created) if kv_version else None
+
+
+_TRIES = 10
+
+
+class _TriggerWriter:
+    """Writes ``poll.trigger``, so that bridges answer from reads made after ``wait`` asked.
+
+    Methods raise ``VaultUnreachable``.
+
+    Args:
+        warn: Receives a message for each trigger that cannot be written.
+    """
+
+    def __init__(self, vault: Vault, path: str, warn: Callable[[str], None]) -> None:
+        self._vault = vault
+        self._path = path
+        self._warn = warn
+        self._written_at: dict[str, float] = {}
+        self._refused: set[str] = set()
+
+    def is_answered(self, trigger: TriggerEntry) -> bool:
+        """Return whether a heartbeat's entry answers our write; True if the write was refused."""
+        full_path = f"{trigger.mount}/{trigger.path}"
+        if full_path in self._refused:
+            return True
+        try:
+            read_at = parse_nanoseconds(trigger.seen) / 1e9
+        except ValueError:  # the bridge has read no version of it yet
+            return False
+        return read_at >= self._written_at[full_path]
+
+    def was_written(self, trigger: TriggerEntry) -> bool:
+        """Return whether Vault has accepted our write to a trigger."""
+        return f"{trigger.mount}/{trigger.path}" in self._written_at
+
+    def write_once(self, trigger: TriggerEntry) -> None:
+        """Write a trigger, unless it was written since the last ``reset``, or refused."""
+        full_path = f"{trigger.mount}/{trigger.path}"
+        if full_path in self._written_at or full_path in self._refused:
+            return
+        try:
+            self._written_at[full_path] = self._write(trigger)
+        except (VaultRefused, LoginRefused, _UnsafeTriggerPath) as error:
+            self._refused.add(full_path)
+            self._warn(
+                f"The trigger {full_path} was not written: {error.message}. The answer rests on the"
+                " bridge's latest poll instead; `vault-bridge policy --reader` prints the rights"
+                " that it needs."
+            )
+
+    def reset(self) -> bool:
+        """Let ``write_once`` write again; return whether any trigger was written."""
+        written, self._written_at = self._written_at, {}
+        return bool(written)
+
+    def _write(self, trigger: TriggerEntry) -> float:
+        """Write the trigger, and return Vault's timestamp of the write."""
+        # Refuse a suspicious path: a document names it, and the token may overwrite secrets.
+        mount, engine = mount_and_engine_type_of(
+            self._vault.session, f"{trigger.mount}/{trigger.path}"
+        )
+        if not mount:
+            raise _UnsafeTriggerPath(
+                f"the token may do nothing in {trigger.mount}/, or that is not a mount"
+            )
+        if ".." in trigger.path.split("/") or (mount, engine) != (trigger.mount, "kv2"):
+            raise _UnsafeTriggerPath("it is not a path in a KV v2 mount")
+
+        store = KvDocumentStore(self._vault.session, trigger.mount)
+        has_trigger_name = trigger.path.endswith("trigger")
+        for _ in range(_TRIES):
+            cas = None
+            try:
+                current = store.read(trigger.path)
+            except (VaultRefused, LoginRefused):
+                if not has_trigger_name:
+                    raise
+            else:
+                if not has_trigger_name and set(current.data or ()) - {"paths"}:
+                    raise _UnsafeTriggerPath(
+                        "it has other fields than `paths`, so it may be a secret"
+                    )
+                cas = current.version
+            with suppress(CheckAndSetFailed):  # by another `wait`
+                return store.write(trigger.path, {"paths": [self._path]}, cas).created
+        raise VaultUnreachable(f"others write {trigger.mount}/{trigger.path} all the time")
+
+
+class _UnsafeTriggerPath(VaultError):
+    """The trigger path in a heartbeat is not safe to write."""

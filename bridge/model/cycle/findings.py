@@ -35,12 +35,12 @@ class VersionFailure:
     at: float | None
     quoted: str
 
-    def sentence(self, version_name: object = None) -> str:
-        """Return the failure in words; ``version_name`` is for a reader with other names."""
+    def sentence(self) -> str:
+        """Return the failure in words."""
         where = f" on {self.service}" if self.service else ""
         if self.is_service_removed:
             where = " on a service that was removed since"
-        return f"{version_name or self.version} failed{where}: {self.quoted}"
+        return f"{self.version} failed{where}: {self.quoted}"
 
 
 def failure_of(version: SecretVersion, service_id: str, swarm: SwarmView) -> VersionFailure:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from bridge.model.configuration.probe import Verification, VerificationResult
+from bridge.model.stored.leased import GenerationView
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
 
@@ -26,3 +27,21 @@ class World:
     swarm: SwarmView
     verified: Mapping[Verification, VerificationResult] = field(default_factory=dict)
     refused_logins: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class LastRead:
+    """The latest read of the swarm, from which leases are renewed while the swarm is down.
+
+    Both the leader and a standby keep it.
+
+    Attributes:
+        swarm: The read, with the generations that this bridge has stored since.
+        retired: Ids of the generations that the plan for this read retires. ``swarm`` does not
+            show them as retiring yet.
+        generations: The leader's lookups of leases in Vault at that time, by Docker secret id.
+    """
+
+    swarm: SwarmView
+    retired: frozenset[str] = frozenset()
+    generations: Mapping[str, GenerationView] = field(default_factory=dict)

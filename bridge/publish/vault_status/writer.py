@@ -20,14 +20,13 @@ from bridge.model.configuration.settings import StatusSettings
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reporting.events import Event
-from bridge.model.reporting.outage import Outage
+from bridge.model.reporting.outage import Outage, describe_outage
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.source import Source
 from bridge.publish.vault_status.copies import CachedDocument, DocumentCache
-from bridge.report.outage import describe_outage
 from bridge.report.vault_status.documents import (
     ALL,
     HEARTBEAT,

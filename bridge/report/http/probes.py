@@ -7,6 +7,7 @@ from dataclasses import asdict
 
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import NO_ALERT_REASONS, VAULT_UNAVAILABLE, Reason, ReasonFamily
+from bridge.model.reporting.outage import describe_outage
 from bridge.model.reporting.vitals import (
     health_status,
     is_first_read_pending,
@@ -15,7 +16,6 @@ from bridge.model.reporting.vitals import (
 from bridge.model.text.times import timestamp
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.instance_holds import instance_holds_json
-from bridge.report.outage import describe_outage
 from bridge.report.status.aliases import with_aliases
 from bridge.report.status.origin import (
     leader_json,

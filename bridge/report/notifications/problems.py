@@ -15,8 +15,7 @@ from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import GONE_FROM_VAULT, VAULT_UNAVAILABLE, Reason, ReasonFamily, State
 from bridge.model.reporting.events import Event
-from bridge.model.reporting.outage import Outage
-from bridge.report.outage import describe_outage
+from bridge.model.reporting.outage import Outage, describe_outage
 from bridge.report.status.table import first_expiry_sentence
 
 SWARM_UNAVAILABLE = "SwarmUnreachable"

@@ -9,6 +9,7 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import CycleReport, Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
+from bridge.model.reporting.outage import describe_outage
 from bridge.model.reporting.vitals import (
     health_problem,
     is_first_read_pending,
@@ -18,7 +19,6 @@ from bridge.model.reporting.vitals import (
 from bridge.model.swarm.view import group_by_key
 from bridge.report.http.answers import BridgeState
 from bridge.report.next_step import next_step, remedy
-from bridge.report.outage import describe_outage
 from bridge.report.page.times import (
     ago,
     exact_time,

@@ -33,6 +33,7 @@ from bridge.model.text.times import (
     timestamp,
 )
 from bridge.model.vault.view import NOT_QUERIED
+from bridge.report.next_step import unconfirmed_users_lines
 from bridge.report.status.aliases import alias_summaries, services_restarted_by_next_deploy
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import (
@@ -51,7 +52,6 @@ from bridge.report.terminal.rows import (
     print_table,
     print_wrapped,
 )
-from bridge.report.unconfirmed_users import unconfirmed_users_lines
 
 _MAPPING_ORIGINS = {
     AskedBy.FILE: "the configuration",

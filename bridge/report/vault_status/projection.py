@@ -17,7 +17,6 @@ from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.versions.aliases import alias_removal_step, leftover_aliases
 from bridge.decide.versions.use import have_services_tested
 from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.configuration.probe import Probe
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.content.payload import fields_used
 from bridge.model.cycle.actions import CreateSecret, MintGeneration
@@ -248,9 +247,8 @@ def _status_parts_by_secret(
                 holds=holds.get(name, ()),
                 requests=inbox,
                 configured=secrets.keys(),
-                probes=desired.verify,
+                configuration=desired,
                 has_pending_step=name in pending,
-                guesses_workers=desired.rollout.guesses_workers,
             )
             entries[name] = secret.status_parts(plan)
     return entries
@@ -356,9 +354,8 @@ class _SecretStatusBuilder:
     holds: Sequence[Hold] = field(kw_only=True)
     requests: advice.RequestPath | None = field(kw_only=True)
     configured: Collection[str] = field(kw_only=True)
-    probes: Sequence[Probe] = field(kw_only=True)
+    configuration: Desired = field(kw_only=True)
     has_pending_step: bool = field(kw_only=True)
-    guesses_workers: bool = field(kw_only=True)
 
     @property
     def source(self) -> Source:
@@ -514,7 +511,7 @@ class _SecretStatusBuilder:
         # A later write with the same values replaces nothing, and must not hide an untested field.
         changes = (outcome.fields for outcome in status.outcomes or () if outcome.fields)
         replaced = [name for fields in changes for name in fields.replaced]
-        return have_services_tested(version, self.probes, self.world.swarm, replaced)
+        return have_services_tested(version, self.configuration.verify, self.world.swarm, replaced)
 
     def _with_failures(
         self, status: SecretStatus, current: SecretVersion | None, plan: Plan
@@ -641,7 +638,7 @@ class _SecretStatusBuilder:
             waits_for += obstacles.crash_loop_obstacles(current, swarm)
         if reached and (former := versions_not_yet_revocable(reached, self.versions, swarm)):
             waits_for += obstacles.former_version_obstacles(reached, former, swarm, self.configured)
-        if reached and self.guesses_workers:
+        if reached and self.configuration.rollout.guesses_workers:
             waits_for += obstacles.notes_on_guessed_workers(reached, swarm)
         return [*waits_for, *obstacles.notes_on_jobs_scaled_to_zero(self.condition, swarm)]
 

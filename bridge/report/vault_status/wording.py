@@ -11,8 +11,8 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import Document, KvDocument, Unreadable
 from bridge.model.versions.source import Source
+from bridge.report.next_step import unconfirmed_users_warning
 from bridge.report.terminal.rows import abbreviated_list
-from bridge.report.unconfirmed_users import unconfirmed_users_warning
 from bridge.report.vault_status.documents import FieldChanges, SecretStatus, VersionOutcome
 
 _ALTHOUGH_IN_USE = {

@@ -9,12 +9,11 @@ import pytest
 from bridge.health.heartbeat import Heartbeat
 from bridge.model.configuration.notification import Receiver, Topic
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.reporting.outage import CredentialDuringOutage, Outage
+from bridge.model.reporting.outage import CredentialDuringOutage, Outage, describe_outage
 from bridge.model.reporting.vitals import STUCK_AFTER_SECONDS, health_status
 from bridge.model.text.times import timestamp
 from bridge.report.notifications.problems import cycle_facts
 from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, messages_of
-from bridge.report.outage import describe_outage
 from tests.support.builders import NOW
 
 UNINFORMED = Outage(since=NOW, informed=False)

@@ -17,8 +17,8 @@ from bridge.decide.credentials.outage import (
     versions_to_keep_alive,
 )
 from bridge.model.cycle.actions import Annotate, CredentialStep
-from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.world import LastRead
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Gone
 from bridge.model.stored.marks import Quarantine, QuarantineCause
