@@ -114,7 +114,7 @@ def policy(
 
 
 def _print_engine_calls(options: Options) -> None:
-    from bridge.report.policy.engine import permitted_engine_calls_json
+    from bridge.model.swarm.engine_rights import RIGHTS
 
     if not options.as_json:
         # A script may expect a proxy's rules here, so no other text may pass for a success.
@@ -122,7 +122,8 @@ def _print_engine_calls(options: Options) -> None:
             "--engine lists the bridge's calls only with --json. To restrict the bridge to them,"
             " use the guard in place of HAProxy: see docs/explanation/guard.md"
         )
-    print_json({"engine": permitted_engine_calls_json()})
+    keys = "method", "path", "pattern", "optional", "why"
+    print_json({"engine": [{key: getattr(right, key) for key in keys} for right in RIGHTS]})
 
 
 def _rules_for_credentials_without_entry(

@@ -234,7 +234,7 @@ def _success_message(wait: object, result: _Result) -> str:
 
 def _warn_of_users(name: str, users: Sequence[UnconfirmedUser]) -> Exit:
     """Print what a revocation leaves of these users, and return the exit code."""
-    from bridge.report.unconfirmed_users import unconfirmed_users_lines
+    from bridge.report.next_step import unconfirmed_users_lines
 
     for line in unconfirmed_users_lines(name, users):
         say(encode.line(line), err=True)

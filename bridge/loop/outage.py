@@ -34,11 +34,10 @@ from bridge.decide.credentials.stage import remembered_expiry, times_leases_were
 from bridge.errors import Cancelled, VaultError
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.actions import CredentialStep, TendGeneration
-from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.memory import Memory, Outcome, Result
-from bridge.model.cycle.world import World
+from bridge.model.cycle.world import LastRead, World
 from bridge.model.reporting.events import Event
-from bridge.model.reporting.outage import Outage
+from bridge.model.reporting.outage import Outage, describe_outage
 from bridge.model.stored.leased import Leased
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.vault.view import VaultView
@@ -46,7 +45,6 @@ from bridge.model.versions.documents import Document, Unreadable
 from bridge.model.versions.source import Source
 from bridge.observe.vault.read import look_up_generation, read_vault_view
 from bridge.report.log.actions import ActionLog
-from bridge.report.outage import describe_outage
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import Clock
 from bridge.runtime.logs import Log, describe_traceback

@@ -30,10 +30,9 @@ from bridge.loop.vault_requests import VaultRequestHandler
 from bridge.loop.watch import Observer
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
-from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan, has_writes_besides_renewals
-from bridge.model.cycle.world import World
+from bridge.model.cycle.world import LastRead, World
 from bridge.model.reporting.events import Event
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp

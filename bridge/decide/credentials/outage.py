@@ -32,8 +32,8 @@ from bridge.decide.credentials.stage import (
 from bridge.decide.decision import Decision, actions_in
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.actions import Annotate, CredentialStep, TendGeneration, backoff_key_of
-from bridge.model.cycle.last_read import LastRead
 from bridge.model.cycle.plan import Plan, only_keeps_credentials_valid
+from bridge.model.cycle.world import LastRead
 from bridge.model.reporting.outage import CredentialDuringOutage
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Life
