@@ -198,11 +198,11 @@ def _describe_copy_outcome(outcome: CopyOutcome, *, dry_run: bool) -> str:
         verb = "would be copied" if dry_run else "copied"
         text = f"{verb} to {value.secret.source}, field {value.content.field}"
     else:
-        text = f"not copied: {outcome.message}."
+        text = f"not copied: {outcome.message}{'' if outcome.edited else '.'}"
     if outcome.edited:
         verb = "would get" if dry_run else "gets"
         edit = f"its entry in {outcome.edited} {verb} `decode: base64`"
-        text = f"{text.removesuffix('.')}. It is binary, so {edit}."
+        text = f"{text}. It is binary, so {edit}."
     return f"{value.docker.name}: {text}"
 
 

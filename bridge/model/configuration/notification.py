@@ -56,21 +56,25 @@ class Message:
     """A plain-text notification for one receiver. It contains no secret value or lease id.
 
     Attributes:
-        remedy: The final part of ``body``, which says what to do.
+        remedy: The text after ``details``, which says what to do.
         for_pagers: Whether it may open or resolve an incident.
     """
 
     event: Topic
     title: str
-    body: str
+    details: str
     remedy: str = ""
     for_pagers: bool = True
 
+    @property
+    def body(self) -> str:
+        """The whole text below the title."""
+        return self.details + self.remedy
+
     def body_within(self, limit: int) -> str:
         """Return the body cut to ``limit`` bytes of UTF-8; the advice at its end is cut last."""
-        details = self.body.removesuffix(self.remedy)
         room = limit - len(self.remedy.encode(errors="replace"))
-        return _truncate(_truncate(details, room) + self.remedy, limit)
+        return _truncate(_truncate(self.details, room) + self.remedy, limit)
 
 
 def _truncate(text: str, limit: int) -> str:

@@ -52,7 +52,7 @@ def problem_message(
         f"Since {timestamp(since)}. {last_sentence}",
     ]
     message = _build_notification(
-        event, [subject.secret for subject in descriptions], cause, lines + footer, facts.instance
+        event, [subject.secret for subject in descriptions], cause, [*lines, ""], facts.instance
     )
     return replace(message, remedy="\n".join(footer))
 

@@ -193,7 +193,7 @@ def _first_pending_wave(
         why += f" and {len(pending) - 1} more"
     if stuck:
         finding = top_ranked(example.findings[name])
-        cause = f"{finding.reason}: {finding.message}".removesuffix(": ")
+        cause = f"{finding.reason}: {finding.message}" if finding.message else finding.reason
         why += f" ({cause})"
     return _PendingWave(first, waits=not stuck, why=why)
 
