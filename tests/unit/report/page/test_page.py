@@ -269,7 +269,7 @@ def test_roll_shows_progress_and_tasks_by_version() -> None:
     assert row.details
     api, worker = row.details.services
     assert [(c.version.number, c.running, c.others) for c in api.tasks] == [(8, 2, 1), (7, 1, 1)]
-    assert [(c.version, c.running, c.others) for c in worker.tasks] == [(7, 2, 0)]
+    assert [(c.version.number, c.running, c.others) for c in worker.tasks] == [(7, 2, 0)]
     assert row.details.remedy == ""
 
 
