@@ -139,7 +139,8 @@ def plan_unconfirmed_labels_and_holds(
             continue
         # Write the label before the rollout finishes. Otherwise another secret of the same Vault
         # path could declare the former value unused.
-        versions[version.id] = version
+        if version.id not in written:
+            versions[version.id] = version
         if binding.swap or version.is_rolling_to(rollout.service.id):
             continue  # the rollout's own status is more informative than this hold
         if awaited := _explain_why_version_is_unconfirmed(rollout, version):
@@ -147,8 +148,11 @@ def plan_unconfirmed_labels_and_holds(
             holds.append(binding.make_hold(Reason.KIND_UNKNOWN, message, steps=steps))
             if ends_at < inf:
                 wake.append(ends_at)
-    others = (version for version in versions.values() if version.id not in written)
-    marks = [mark for version in others for mark in _update_unconfirmed_label(version, rollouts)]
+    marks = [
+        mark
+        for version in versions.values()
+        for mark in _update_unconfirmed_label(version, rollouts)
+    ]
     if not marks:  # one write of a label at a time
         marks += _end_late_doubts_of_removed_services(target, rollouts, context)
     return Decision(chains=each_action_in_own_chain(*marks), holds=tuple(holds), wake=tuple(wake))

@@ -91,7 +91,12 @@ class _Places:
             for r in counted
             if _is_running_update_a_repair(r) or _is_replacing_leaked_credential(r)
         }
-        self._limit = _in_flight_limit(rollouts, context)
+        # The limit may be a share of the services that a rollout concerns, as it is by default.
+        candidates = rollouts if context.rollout.part_in_flight else ()
+        concerned = list(filter(_counts_towards_max_in_flight_percentage, candidates))
+        for rollout in concerned:
+            rollout.counts_towards_limits = True
+        self._limit = context.rollout.max_services_in_flight(len(concerned))
         self._first_services: FirstServices | None = None
         if context.rollout.starts_with_one:
             self._first_services = FirstServices(rollouts, self.in_flight, unanswered)
@@ -153,12 +158,11 @@ def _is_running_update_a_repair(rollout: ServiceRollout) -> bool:
     previous_ids = rollout.service.previous or ()
     for change in rollout.status.changes:
         target = rollout.bindings[change.secret].target
-        if change.is_repair or change.baseline_ids & target.retired_ids:
-            return True
         # The record of a service that had no file at first does not show a rollback.
-        if any(
+        goes_back = any(
             v.id in previous_ids and v.order > change.version.order for v in target.all_versions
-        ):
+        )
+        if change.is_repair or goes_back or change.baseline_ids & target.retired_ids:
             return True
     return rollout.rolls_back or not rollout.status.changes
 
@@ -172,22 +176,6 @@ def _is_replacing_leaked_credential(rollout: ServiceRollout) -> bool:
     ids = {version_id for change in rollout.status.changes for version_id in change.baseline_ids}
     baseline = filter(None, map(rollout.context.swarm.version_by_id.get, ids))
     return any(version.leased and version.leased.at_once for version in baseline)
-
-
-def _in_flight_limit(rollouts: Sequence[ServiceRollout], context: Context) -> int:
-    """Return how many services may be updated at the same time.
-
-    The limit may be a share of the services that a rollout concerns, as it is by default. In that
-    case, also set ``counts_towards_limits`` on those services.
-    """
-    concerned = (
-        list(filter(_counts_towards_max_in_flight_percentage, rollouts))
-        if context.rollout.part_in_flight
-        else []
-    )
-    for rollout in concerned:
-        rollout.counts_towards_limits = True
-    return context.rollout.max_services_in_flight(len(concerned))
 
 
 def _is_in_flight(rollout: ServiceRollout, unanswered: set[str]) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from enum import Enum, auto
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain
@@ -349,3 +350,44 @@ def _default_rank_of_finding(state: State, reason: Reason) -> Rank:
     if reason == Reason.SERVICE_UNHEALTHY:
         return Rank.UNHEALTHY
     return Rank.UNPLACED if reason.family == ReasonFamily.BLOCKED else Rank.VERDICT
+
+
+_HELD_CHANGES = (Rank.CHANGE_HELD, Rank.CHANGE_HELD_WHILE_DOWN)
+
+_RANKS_WITHOUT_VERDICT = (Rank.KEEPS_CRASHING, Rank.STILL_DOWN)
+"""The ranks of the failures that are only reported, and stop no update."""
+
+
+class RolloutOutlook(Enum):
+    """Whether a secret's rollout to a service has nothing to do, is advancing, or is stuck."""
+
+    AT_REST = auto()
+    ADVANCING = auto()
+    STUCK = auto()  # it fails, or somebody must lift a hold
+
+
+def outlook_of(rollout: ServiceRollout, secret: str) -> RolloutOutlook:
+    """Return whether a service will reach a secret's version without an operator's help.
+
+    The rules that wait for a service, such as waves, ask this. The answer follows from all findings
+    that this cycle has added so far, not only from the one that `status` shows. So a change in the
+    order of ``Rank`` changes no action.
+    """
+    findings = [
+        each for each in rollout.findings[secret] if each.rank not in _RANKS_WITHOUT_VERDICT
+    ]
+    kinds = {finding.rank for finding in findings}
+    states = {finding.state for finding in findings}
+    if Rank.UPDATE_SENT in kinds:
+        return RolloutOutlook.ADVANCING
+    if State.DEGRADED in states and Rank.CHANGE_HELD not in kinds:
+        return RolloutOutlook.STUCK  # unless it is up again, and only its next change is held
+    for finding in findings:
+        if finding.rank in _HELD_CHANGES:
+            # A change that only waits for its turn also ends a blocked rollout.
+            return (
+                RolloutOutlook.ADVANCING if finding.state == State.ROLLING else RolloutOutlook.STUCK
+            )
+    if State.HELD in states:
+        return RolloutOutlook.STUCK
+    return RolloutOutlook.ADVANCING if State.ROLLING in states else RolloutOutlook.AT_REST

@@ -143,15 +143,15 @@ def _hold_new_versions(rollout: ServiceRollout) -> Iterator[Hold]:
 
 
 def _hold_rollbacks(rollout: ServiceRollout) -> Iterator[Hold]:
-    ready = rollout.ready_names
     for binding in rollout.ready:
         for version in rest_of_failed_unit(rollout, binding):
-            if version.secret in ready or binding.damage:
+            if version.secret in rollout.ready_names or binding.damage:
                 continue
             hold = _hold_for_other_secret(rollout, binding, version.secret, "it has no way back")
             # Half a rollback may help a service that has failed, but would break one that works.
-            assert binding.current  # noqa: S101 - it is rolled back
-            if hold.waits or rollout.service.id not in binding.current.quarantines:
+            if hold.waits or (
+                binding.current and rollout.service.id not in binding.current.quarantines
+            ):
                 yield hold
 
 

@@ -2,29 +2,46 @@
 
 Say that `api` is due to get `db_v2` and `tls_v5`. Each change first passes the ``admission_gates``
 by itself, and the first gate that holds it is reported: `tls` may be paused, for example. The
-``admission_rules`` then choose among the changes that passed, because one update carries them all.
+rules then choose among the changes that passed, because one update carries them all. For example,
+`tls_v5` waits while `api` has only just got `db_v2`, since Swarm would roll back to that spec.
 
 ``exemptions.EXEMPTIONS`` lists the urgent changes that a gate or rule does not hold.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.admitting.gates import (
+    COMMAND_FIRST_MESSAGE,
     Peers,
     admission_gates,
     counts_towards_max_services,
+    exceeds_max_services,
 )
-from bridge.decide.rollout.admitting.rules import admission_rules
+from bridge.decide.rollout.binding.bindings import Binding, rollback_if_newer_version_is_held
+from bridge.decide.rollout.exemptions import Gate, is_exempt_from
+from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.judging.records import latest_blocked_rollout
+from bridge.decide.rollout.judging.verdict import crashed_before_update
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.units import hold_incomplete_units, without_turns_within_units
 from bridge.model.configuration.window import next_window_opening
+from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import Reason
-from bridge.model.swarm.service import PAUSED
+from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause, version_ids_in_references
+from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
+
+# seconds that an update waits for a new credential that could share it
+MAX_WAIT_FOR_NEW_VERSION = 60.0
+
+_OTHER_SECRET_FIRST_MESSAGE = "waits until the service has tried another secret's version"  # noqa: S105 a message, not a value
 
 
 def admit_changes(
@@ -85,7 +102,6 @@ def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context
     """
     if context.desired.max_services is None:
         return 0
-    count = 0
     for rollout in rollouts:
         if rollout.service.update_would_rerun:
             continue  # no task of a job is restarted
@@ -93,8 +109,7 @@ def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context
         changes = (binding.postponed or binding for binding in rollout.bindings.values())
         if any(counts_towards_max_services(binding, context) for binding in changes):
             rollout.counts_towards_limits = True
-            count += 1
-    return count
+    return sum(rollout.counts_towards_limits for rollout in rollouts)
 
 
 def _apply_gates_and_rules(peers: Peers, rollout: ServiceRollout) -> None:
@@ -108,7 +123,7 @@ def _apply_gates_and_rules(peers: Peers, rollout: ServiceRollout) -> None:
                 break
     rollout.defer_changes(holds)
     hold_incomplete_units(rollout)  # or others would wait for the turn of a change that cannot go
-    for rule in admission_rules(peers):
+    for rule in _admission_rules(peers):
         if rollout.ready:
             rollout.defer_changes(without_turns_within_units(rollout, rule(rollout)))
     hold_incomplete_units(rollout)
@@ -117,3 +132,352 @@ def _apply_gates_and_rules(peers: Peers, rollout: ServiceRollout) -> None:
     if next_window_opening(rollout.context.rollout.windows, rollout.context.now) is not None:
         for binding in rollout.ready:
             rollout.add_notice_if_expiry_overrides_hold(binding, "rollout.windows is closed")
+
+
+# --- the rules ------------------------------------------------------------------------------------
+
+
+def _hold_until_spec_has_run(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Keep a newer version from replacing one that has not run, while the service still works.
+
+    Say that `api` works on `db_v1`, and the typo `db_v2` has cost it one task. If the typo `db_v3`
+    replaced that, Swarm could stop a further task, and would roll back to `db_v2`. So `db_v3` waits
+    until `db_v2` has run, or has failed and `api` has its tasks on `db_v1` again.
+    """
+    if any(change.record.repairs for change in rollout.status.changes):
+        return  # the spec of its old tasks is broken, and no place to return to
+    if _replaces_open_version(rollout) and _would_update_risk_working_tasks(rollout):
+        yield from _hold_until_open_rollout_has_finished(rollout)
+
+
+def _would_update_risk_working_tasks(rollout: ServiceRollout) -> bool:
+    """Return whether the service works, but its present spec has yet to show that it does."""
+    status, health, observed = rollout.status, rollout.health, rollout.observed
+    if not health.running or crashed_before_update(rollout, status.changes):
+        return False
+    if status.only_rolls_back:
+        # If a task fails here too, the former value may be revoked, and only a new one helps.
+        return status.in_flight and status.lacks_tasks and not health.has_failing_slot
+    has_old_task = any(not observed.progress.wanted <= task.secret_ids for task in health.running)
+    if not has_old_task or _may_fail_regardless_of_rollout(rollout):
+        return False
+    swarm = rollout.context.swarm
+    if rollout.verdict_pending or any(
+        rollback_if_newer_version_is_held(binding, swarm) for binding in rollout.ready
+    ):
+        return True  # the hold makes it fall back to its rollback
+    has_run_at = min(observed.watch.up_since.values(), default=inf) + rollout.service.monitor
+    if has_run_at < inf:
+        rollout.wake.append(has_run_at)
+    return status.in_flight and rollout.context.now < has_run_at
+
+
+def _hold_to_try_one_candidate_at_a_time(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold new changes until the service has finished its rollback, or proved its latest update.
+
+    Swarm can roll back only to the previous spec, so that spec must be one that works. Two kinds of
+    change go ahead of the others: a rollback, and the replacement of a version that may be making
+    the service fail.
+    """
+    rollbacks = {binding.name for binding in rollout.ready if binding.is_rollback}
+    cures = {
+        binding.name
+        for binding in rollout.ready
+        if _replaces_possible_cause_of_failure(rollout, binding)
+    }
+    if rollout.health.is_down and (rollbacks or cures):
+        return  # no task is left to protect, and any waiting version may be the cure
+    if rollbacks:
+        message = f"waits until {rollout.service.name} is rolled back"
+        yield from _hold_changes_of_other_secrets(rollbacks, rollout, message)
+    elif cures and not _may_fail_regardless_of_rollout(rollout):
+        causes = ", ".join(v.docker_name for v in rollout.versions if v.secret in cures)
+        message = f"waits until {causes} is replaced"
+        yield from _hold_changes_of_other_secrets(cures, rollout, message)
+    elif _has_unproven_update(rollout) and not _replaces_open_version(rollout):
+        yield from _hold_until_open_rollout_has_finished(rollout)
+
+
+def _hold_changes_of_other_secrets(
+    first: set[str], rollout: ServiceRollout, message: str
+) -> Iterator[Hold]:
+    for binding in rollout.ready:
+        # A suspect joins the update only if the spec would stay broken without it.
+        gate = Gate.SOLO_UPDATE if binding.alone else Gate.TURN
+        if binding.name not in first and not is_exempt_from(gate, binding):
+            yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
+
+
+def _may_fail_regardless_of_rollout(rollout: ServiceRollout) -> bool:
+    """Return whether something other than the open rollout may be why the service fails.
+
+    That is so if somebody's deploy of a new image or settings has failed. It is also so if the
+    service lacks tasks, and was already failing before the rollout. Any of its secrets may then be
+    the cause, so all pending changes go into the next update together.
+    """
+    status = rollout.status
+    if failed_release_of(rollout):
+        return True  # `retry` lets only one update pass that gate
+    return status.lacks_tasks and any(change.record.unhealthy for change in status.changes)
+
+
+def _replaces_possible_cause_of_failure(rollout: ServiceRollout, binding: Binding) -> bool:
+    """Return whether a change replaces a version that may be keeping the service down."""
+    record = binding.current.open_rollout_record(binding.service.id) if binding.current else None
+    if record is None:
+        return False
+    if rollout.is_in_progress:
+        return record.is_rollback  # it replaces the target of a running rollback
+    return not binding.alone  # the open rollout has stopped; a suspect still waits for its turn
+
+
+def _has_unproven_update(rollout: ServiceRollout) -> bool:
+    """Return whether the service's open rollout is replacing tasks, baking, or being judged."""
+    status = rollout.status
+    if not status.changes:
+        return False
+    # A suspect has one try, and would get the blame for a version that joined it before its proof.
+    marks = (change.version.quarantines.get(rollout.service.id) for change in status.changes)
+    is_try = any(mark and mark.tried for mark in marks)
+    # An alias is switched early so that a proof is no longer interrupted. Another change would
+    # restart the tasks twice more.
+    is_on_alias = any(rollout.bindings[change.secret].on_alias for change in status.changes)
+    needs_proof = is_try or is_on_alias
+    has_baked = rollout.baked or (rollout.observed.is_past_short_bake and not needs_proof)
+    baking = status.baked_at is not None and not has_baked
+    return status.in_flight or baking or rollout.verdict_pending
+
+
+def _replaces_open_version(rollout: ServiceRollout) -> bool:
+    return not rollout.ready_names.isdisjoint(change.secret for change in rollout.status.changes)
+
+
+def _hold_until_open_rollout_has_finished(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold all pending changes, unless one is too urgent, as that of an expiring credential is.
+
+    Its update restarts the tasks and spoils the proof anyway, so the other changes join it.
+    """
+    versions = ", ".join(change.version.docker_name for change in rollout.status.changes)
+    message = f"the rollout of {versions} to {rollout.service.name} is not finished"
+    urgent = [binding for binding in rollout.ready if is_exempt_from(Gate.BAKE, binding)]
+    if not urgent:
+        yield from (
+            b.make_hold(Reason.WAITING_FOR_TURN, message, waits=True) for b in rollout.ready
+        )
+    elif not _replaces_open_version(rollout):
+        for binding in urgent:
+            rollout.add_notice_if_expiry_overrides_hold(binding, message)
+
+
+def _hold_other_changes_to_try_urgent_suspect(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold the service's other changes, so that it can try an urgently needed suspect alone.
+
+    The service needs a suspect urgently if it may never recover without that version, for example
+    because its present credential has expired.
+    """
+    ready = rollout.ready
+    if not any(binding.alone and is_exempt_from(Gate.HEALTH, binding) for binding in ready):
+        return
+    for binding in ready:
+        if not (is_exempt_from(Gate.HEALTH, binding) or is_exempt_from(Gate.SOLO_UPDATE, binding)):
+            yield binding.make_hold(Reason.TRIED_ALONE, _OTHER_SECRET_FIRST_MESSAGE, waits=True)
+
+
+def _has_stayed_up_after_rollback(rollout: ServiceRollout) -> bool:
+    """Return whether all tasks have stayed up since the bridge rolled the service back.
+
+    That counts even if Swarm has paused the update that carries the rollback. Without any open
+    rollout, it is enough that the tasks have stayed up.
+    """
+    if rollout.service.update_started > rollout.context.now - RECOVERY_PERIOD:
+        return False  # Swarm may have forgotten the crash for which it has just paused
+    return rollout.status.only_rolls_back and rollout.has_stayed_up
+
+
+def _wanted_version_repeats_earlier_value(binding: Binding) -> bool:
+    """Return whether the wanted version has the same value as an earlier version."""
+    return binding.wanted is not None and bool(binding.wanted.same)
+
+
+def _hold_to_try_suspects_one_at_a_time(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold suspect versions so that the service tries one at a time, and only while healthy.
+
+    Only then does a failure show that the suspect is the cause. Changes to versions that are not
+    suspects go first. A suspect is not held if the service may never recover without it.
+    """
+    suspects = [b for b in rollout.ready if b.alone and not is_exempt_from(Gate.HEALTH, b)]
+    # A changed value is the likely cause, so its verdict must not queue behind unchanged fields.
+    suspects.sort(key=_wanted_version_repeats_earlier_value)
+    moving = rollout.is_in_progress or rollout.service.update in UPDATE_IN_PROGRESS
+    stopped = bool(rollout.status.changes) and not moving
+    if (rollout.lacks_tasks_while_not_updating or stopped) and not _has_stayed_up_after_rollback(
+        rollout
+    ):
+        if not moving and _must_try_suspects_together(rollout, suspects):
+            return
+        message = "waits until the service has its full number of tasks"
+        for binding in suspects:
+            # Without a running update, nothing will restore the service by itself.
+            yield binding.make_hold(Reason.TRIED_ALONE, message, waits=moving)
+        return
+
+    only_suspects = len(suspects) == len(rollout.ready)
+    if only_suspects and not moving:
+        suspects = suspects[1:]  # the first one has its try now
+    for binding in suspects:
+        yield binding.make_hold(Reason.TRIED_ALONE, _OTHER_SECRET_FIRST_MESSAGE, waits=True)
+
+
+def _must_try_suspects_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
+    """Return whether the service must get several suspect versions in one update.
+
+    That is so if each of them replaces a version that may be bad too. Say that `db_v2` and `tls_v2`
+    replace the bad `db_v1` and `tls_v1`. Tried alone, each would fail because of the other secret.
+
+    There must be at least two suspects. Besides those in ``suspects``, this counts each suspect
+    that is still in the spec because it has no rollback target.
+    """
+    kept = [
+        binding
+        for binding in rollout.bindings.values()
+        if binding.is_rollback and not binding.swap and binding.current
+        if binding.current.is_quarantined_for(binding.service.id, QuarantineCause.SUSPECT)
+    ]
+    return len(suspects) + len(kept) > 1 and all(
+        map(_is_current_version_failed_or_unproven, suspects)
+    )
+
+
+def _is_current_version_failed_or_unproven(binding: Binding) -> bool:
+    """Return whether the version in the spec has failed on this service, or has baked nowhere."""
+    version = binding.current
+    if version is None:
+        return False
+    is_unproven = not (version.is_rollout_complete or version.baked_anywhere)
+    return is_unproven or version.is_quarantined_for(binding.service.id, *FAILURE_CAUSES)
+
+
+def _hold_if_rollback_credential_may_be_lost(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold a rollback while it is unclear whether the credential to return to is lost.
+
+    One lookup in Vault has suggested that the credential's lease is gone. The service's whole
+    update is held until a second lookup confirms or refutes that.
+    """
+    for swap in (b.swap for b in rollout.ready if b.is_rollback and b.swap):
+        for version_id in (swap.to_id, *version_ids_in_references(swap.restore or ())):
+            doubt = rollout.bindings[swap.secret].target.unproven.get(version_id)
+            if doubt and doubt.reason == Reason.LOOKING_AGAIN:
+                yield from (
+                    b.make_hold(doubt.reason, doubt.message, waits=True) for b in rollout.ready
+                )
+
+
+def _hold_if_another_change_is_about_to_join(
+    peers: Peers, rollout: ServiceRollout
+) -> Iterator[Hold]:
+    """Hold the service's update briefly if a further change is about to be ready for it.
+
+    One update can then carry both. The further change may be a version that is being created, the
+    replacement of a credential that may be lost, or the result of an operator's request.
+    """
+    # A rollback waits only for a new version of its own secret, which may make it needless.
+    awaited = rollout.ready if rollout.rolls_back else rollout.bindings.values()
+    if any(_is_new_version_being_created(binding, rollout.context) for binding in awaited):
+        message = "waits for the newest version to be mirrored"
+    elif any(binding.credential_may_be_lost for binding in awaited):
+        message = "waits for Vault to confirm whether another of its credentials is lost"
+    elif not (rollout.rolls_back or peers.secrets_with_request.isdisjoint(rollout.bindings)):
+        message = COMMAND_FIRST_MESSAGE
+    else:
+        return
+    for binding in rollout.ready:
+        yield binding.make_hold(Reason.LOOKING_AGAIN, message, waits=True)
+
+
+def _is_new_version_being_created(binding: Binding, context: Context) -> bool:
+    """Return whether the secret is about to have a new version that services can get.
+
+    Either this cycle creates the version, or it was just created and Vault has yet to confirm its
+    lease.
+    """
+    version, target = binding.wanted, binding.target
+    if target.create is not None:
+        return True
+    hold = target.unproven.get(version.id) if version else None
+    if not (version and hold and hold.waits):
+        return False
+    created_at = context.memory.event_time(version.id, version.created, context.now)
+    return context.now < created_at + MAX_WAIT_FOR_NEW_VERSION
+
+
+def _hold_to_batch_further_changes(rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold the service's changes until no new one has arrived for ``rollout.settle`` seconds.
+
+    Changes that arrive close together then share one update.
+
+    The wait ends at most ``settle_max`` seconds after the first change.
+    """
+    settings = rollout.context.rollout
+    if not settings.settle:
+        return
+    if any(is_exempt_from(Gate.SETTLE, b) and not b.is_repair for b in rollout.ready):
+        return  # all changes join an urgent update, unless that update is only a repair
+    ready = [binding for binding in rollout.ready if not is_exempt_from(Gate.SETTLE, binding)]
+    if not ready:
+        return
+    first_seen_times = [
+        _wanted_version_first_seen_at(binding, rollout.context) for binding in ready
+    ]
+    until = min(
+        max(first_seen_times) + settings.settle, min(first_seen_times) + settings.settle_max
+    )
+    if rollout.context.now >= until:
+        return
+    message = "waits for further changes, to roll them out together (rollout.settle)"
+    for binding in ready:
+        yield binding.make_hold(Reason.SETTLING, message, waits=True, until=until)
+
+
+def _wanted_version_first_seen_at(binding: Binding, context: Context) -> float:
+    """Return when this process first saw the wanted version in Vault."""
+    version = binding.wanted
+    if binding.name not in context.memory.first_observed:
+        # A process that has just started goes by the age of the Docker secret.
+        return min(context.now, version.created) if version else context.now
+    identity, seen_at = context.memory.first_observed[binding.name]
+    if version and identity == version.identity:
+        return seen_at
+    return 0.0  # not Vault's current version, as in a rollback: there is nothing to wait for
+
+
+def _hold_for_approval(peers: Peers, rollout: ServiceRollout) -> Iterator[Hold]:
+    """Hold changes for approval if more than ``max_services`` services would be rolled.
+
+    Rewriting every secret in Vault must not restart every service.
+    """
+    setting = f"limits.max_services is {rollout.context.desired.max_services}"
+    for binding in rollout.ready:
+        if not exceeds_max_services(peers, binding, rollout.context):
+            continue
+        if is_exempt_from(Gate.APPROVAL, binding):
+            rollout.add_notice_if_expiry_overrides_hold(binding, setting)
+        else:
+            message = f"{peers.unapproved_count} services would be rolled, and {setting}"
+            yield binding.make_hold(Reason.NEEDS_APPROVAL, message)
+
+
+def _admission_rules(peers: Peers) -> Sequence[Callable[[ServiceRollout], Iterable[Hold]]]:
+    """Return the rules, in the order in which they apply."""
+    return (
+        partial(
+            _hold_for_approval, peers
+        ),  # first, or others would wait for the turn of a change that it then holds
+        recovery.hold_retries_not_yet_due,
+        _hold_until_spec_has_run,
+        _hold_to_try_one_candidate_at_a_time,
+        _hold_other_changes_to_try_urgent_suspect,
+        _hold_to_try_suspects_one_at_a_time,
+        _hold_if_rollback_credential_may_be_lost,
+        partial(_hold_if_another_change_is_about_to_join, peers),
+        _hold_to_batch_further_changes,
+    )

@@ -15,13 +15,12 @@ from bridge.decide.rollout.judging.records import (
     record_that_deploys_replace_starting_tasks,
     was_rollout_of_wanted_version_undone,
 )
-from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.rollout.situations.harmful_restart import is_restart_held
-from bridge.decide.rollout.situations.outlook import (
+from bridge.decide.rollout.service import (
     RolloutOutlook,
-    are_new_tasks_unable_to_start,
+    ServiceRollout,
     outlook_of,
 )
+from bridge.decide.rollout.situations.harmful_restart import is_restart_held
 from bridge.decide.rollout.units import without_turns_within_units
 from bridge.decide.services.trials import (
     can_be_proved_only_via_alias,
@@ -30,7 +29,7 @@ from bridge.decide.services.trials import (
 from bridge.decide.versions.aliases import AliasState, services_using_aliases
 from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.advice.table import STOP_DEPLOYS
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, ReasonFamily
 from bridge.model.stored.marks import QuarantineCause
 
 
@@ -104,7 +103,10 @@ def _does_service_delay_alias_switch(
         return False
     if binding.wanted == aliases.due and not binding.on_alias:
         return False  # the switch needs neither its proof nor its update
-    if are_new_tasks_unable_to_start(rollout, name) or is_restart_held(rollout, binding):
+    cannot_start = any(
+        each.reason.family == ReasonFamily.BLOCKED for each in rollout.findings[name]
+    )
+    if cannot_start or is_restart_held(rollout, binding):
         return True
     return rollout.context.swarm.why_unschedulable(rollout.service) is not None
 

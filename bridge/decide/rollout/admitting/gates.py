@@ -374,14 +374,10 @@ def _can_send_rollback_now(peers: Peers, rollout: ServiceRollout) -> bool:
 
     A pause may hold the rollback. So may the backoff for an update that keeps being reverted.
     """
-    for binding in rollout.bindings.values():
-        is_due = binding.is_rollback and binding.swap
-        if is_due and not (
-            _hold_if_paused(peers, rollout, binding)
-            or _hold_if_repeatedly_reverted(rollout, binding)
-        ):
-            return True
-    return False
+    due = (binding for binding in rollout.bindings.values() if binding.is_rollback and binding.swap)
+    return not all(
+        _hold_if_paused(peers, rollout, b) or _hold_if_repeatedly_reverted(rollout, b) for b in due
+    )
 
 
 def _hold_if_window_closed(rollout: ServiceRollout, binding: Binding) -> Hold | None:

@@ -20,9 +20,8 @@ from typing import NamedTuple
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import RolloutOutlook, ServiceRollout, outlook_of
 from bridge.decide.rollout.situations.harmful_restart import is_restart_held
-from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
 from bridge.decide.rollout.situations.placement import has_no_node_to_try_version_on
 from bridge.decide.services.observed import is_bridge_service
 from bridge.decide.services.trials import (

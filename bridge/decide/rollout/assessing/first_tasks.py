@@ -98,9 +98,8 @@ def _should_judge_version_by_first_tasks(rollout: ServiceRollout, version: Secre
         version.is_rollout_complete
         or version.is_quarantined_for(service.id)
         or service.is_inconsistent
+        or rollout.bindings[version.secret].has_proven_value(version)
     ):
-        return False
-    if rollout.bindings[version.secret].has_proven_value(version):
         return False
     changes = rollout.status.changes
     if not all(change.began_without_tasks for change in changes):
@@ -123,10 +122,9 @@ def _describe_job_failure(rollout: ServiceRollout, version: SecretVersion) -> st
         having=having, after=parse_seconds(version.failure_cleared_at)
     ):
         return None
-    if any(history.tasks_with_outcome([TaskOutcome.COMPLETED], having=having)):
-        return None  # a second attempt, or another replica, has worked on it
-    if any(task.live for task in history.tasks):
-        return None
+    has_worked = any(history.tasks_with_outcome([TaskOutcome.COMPLETED], having=having))
+    if has_worked or any(task.live for task in history.tasks):
+        return None  # a second attempt, or another replica, has worked on it or may yet
     return f"the job that was deployed with it has failed{rollout.observed.progress.error_suffix}"
 
 

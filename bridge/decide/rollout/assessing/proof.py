@@ -103,9 +103,9 @@ def _has_file_that_no_task_has_tried(
         is_unproven_job = rollout.is_treated_as_job and not _has_job_succeeded_on_version(
             rollout, version
         )
-        if is_unproven_job and not version.has_baked(rollout.service.id):
-            undecided.add(rollout.service.id)  # its task may have started, and be about to fail
-        if is_untried_for_lack_of_node(rollout, version):
+        # The task of such a job may have started, and be about to fail.
+        may_yet_fail = is_unproven_job and not version.has_baked(rollout.service.id)
+        if may_yet_fail or is_untried_for_lack_of_node(rollout, version):
             undecided.add(rollout.service.id)
     return bool(
         services_with_untried_files(version, target.secret, context.swarm, undecided=undecided)

@@ -289,14 +289,9 @@ def _services_that_use_secret_or_are_listed(
     secret_ids: Iterable[str], names: Iterable[str], swarm: SwarmView
 ) -> Iterable[Service]:
     """Return the services that refer to any of ``secret_ids``, and those named in ``names``."""
-    users = {}
-    for secret_id in secret_ids:
-        for service in swarm.services_by_secret.get(secret_id, ()):
-            users[service.id] = service
-    for name in names:
-        if listed := swarm.service_by_name.get(name):
-            users[listed.id] = listed
-    return users.values()
+    referring = (service for id_ in secret_ids for service in swarm.services_by_secret.get(id_, ()))
+    listed = filter(None, map(swarm.service_by_name.get, names))
+    return {service.id: service for service in (*referring, *listed)}.values()
 
 
 def _with_hold_if_guard_would_refuse(
@@ -675,9 +670,15 @@ def rollback_if_newer_version_is_held(binding: Binding, swarm: SwarmView) -> Bin
         references=service.references_to(version.id for version in target.all_versions)
     )
     unchanged = replace(
-        binding, swap=None, hold=None, alone=False, templating_warning="", postponed=binding
+        binding,
+        swap=None,
+        hold=None,
+        alone=False,
+        templating_warning="",
+        is_repair=False,
+        repair=None,
+        postponed=binding,
     )
-    unchanged = replace(unchanged, is_repair=False, repair=None)
     change = _binding_for_rollback(unchanged, files, current, rollback)
     return change if change.swap else None
 

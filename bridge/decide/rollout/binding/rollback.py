@@ -126,13 +126,9 @@ def _usable_baseline(case: _RollbackInput) -> References | None:
     if not record.before and any(version.has_baked(case.service.id) for version in unusable):
         return None  # it has run with the file since, and a rollback must not take that away (I3)
     for version in target.versions:
-        if version.id not in record.baseline_ids:
-            continue
-        if version.rolled_back or case.quarantine_cause(version) not in (
-            None,
-            QuarantineCause.SERVICE,
-        ):
-            return None  # it was rejected; a mark that blames the service does not count
+        is_blamed = case.quarantine_cause(version) not in (None, QuarantineCause.SERVICE)
+        if version.id in record.baseline_ids and (is_blamed or version.rolled_back):
+            return None
     return _restorable_references(record.before, case)
 
 
@@ -237,19 +233,11 @@ def _good_version_quarantined_for_service_fault(case: _RollbackInput) -> SecretV
         return None  # the version that the operator chose would fail again
     if mark and mark.by == QuarantineCause.SERVICE and current.is_rollout_complete:
         return None  # the service would alternate between two such versions for ever
-    for version in case.target.versions:
-        if (
-            version == current
-            or version.is_quarantined_for_all
-            or version.id in case.target.retired_ids
-        ):
-            continue
-        if (
-            version.is_rollout_complete
-            and case.quarantine_cause(version) == QuarantineCause.SERVICE
-        ):
-            return version
-    return None
+    others = (
+        v for v in case.target.versions if v != current and v.id not in case.target.retired_ids
+    )
+    good = (v for v in others if v.is_rollout_complete and not v.is_quarantined_for_all)
+    return next((v for v in good if case.quarantine_cause(v) == QuarantineCause.SERVICE), None)
 
 
 _Rules = Iterable[Callable[[_RollbackInput], SecretVersion | References | None]]
@@ -468,9 +456,7 @@ def may_service_itself_be_at_fault(
         return False
     if mark.by != QuarantineCause.FAILURE:
         return True  # the verdict itself doubts that the version is the cause
-    for other in target.versions:
-        if other == version:
-            continue
+    for other in (other for other in target.versions if other != version):
         if other.is_quarantined_for(service_id, QuarantineCause.SERVICE):
             return True  # it has not worked since a failure that was probably its own
         if other.has_baked(service_id):
@@ -483,11 +469,9 @@ def _withheld_former_version(target: SecretTarget, current: SecretVersion) -> Se
 
     The bridge does not roll back to such a version by itself, but an operator may.
     """
-    for version in target.versions:
-        sound = not (version.quarantined or version.id in target.retired_ids or version.is_gone)
-        if sound and version.order < current.order and target.why_withheld(version):
-            return version
-    return None
+    older = (v for v in target.versions if v.order < current.order and target.why_withheld(v))
+    sound = (v for v in older if not (v.quarantined or v.id in target.retired_ids or v.is_gone))
+    return next(sound, None)
 
 
 def step_to_restore_former_version(target: SecretTarget, service_id: str) -> Step | None:

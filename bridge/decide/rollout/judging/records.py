@@ -20,7 +20,6 @@ from bridge.decide.rollout.judging.recovery import highest_retry_count, is_retry
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.availability import (
     label_saying_service_was_up,
-    time_last_up_before_update,
 )
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.situations.jobs import replicas_before_scaling_to_zero
@@ -296,15 +295,11 @@ def close_rollout_record(rollout: ServiceRollout, change: SecretChange) -> None:
         why = f"{service.name} has no task, and its next ones will show whether they work on it"
     record = replace(change.record, done=timestamp(rollout.context.now), untried=deferred)
     put = {ROLL + service.id: record.write()}
-    drop: frozenset[str] = frozenset()
+    obsolete = {BLOCKED + service.id, WAS_UP + service.id}
     mark = version.quarantines.get(service.id)
-    # only an operator lifts an operator's quarantine
-    if mark and mark.by != QuarantineCause.OPERATOR:
-        drop |= {quarantine_label_name(service.id)}
-    if service.id in version.blocks:
-        drop |= {BLOCKED + service.id}
-    if time_last_up_before_update(version, service.id) is not None:
-        drop |= {WAS_UP + service.id}
+    if mark and mark.by != QuarantineCause.OPERATOR:  # only an operator lifts an operator's
+        obsolete.add(quarantine_label_name(service.id))
+    drop = frozenset(obsolete & rollout.context.swarm.secret_by_id[version.id].labels.keys())
     rollout.notes.append(
         Annotate.for_version(version, reason=Reason.CONVERGED, why=why, put=put, drop=drop)
     )
@@ -461,17 +456,13 @@ def label_that_tasks_cannot_start(
     if existing and existing.reason == cause.reason and (is_rollback or not existing.is_rollback):
         # Already marked. If the label says to stay, getting tasks later causes no rollback.
         return
-    if existing:
-        tries = existing.tries
-    elif latest := latest_blocked_rollout(rollout):
-        tries = latest[1].tries + 1
-    else:
-        tries = 1
+    _, latest = latest_blocked_rollout(rollout) or (None, None)
+    next_try = latest.tries + 1 if latest else 1
     mark = BlockedRollout(
         reason=cause.reason,
         why=cause.why,
         at=timestamp(rollout.context.now),
-        tries=tries,
+        tries=existing.tries if existing else next_try,
         fingerprint=hash_of_task_start_conditions(rollout),
         is_rollback=is_rollback,
         short_run=cause.short_run,
@@ -610,7 +601,7 @@ def _needs_blocked_label(service: Service, version: SecretVersion, target: Secre
     if service.is_inconsistent:
         return True  # an inconsistent read proves nothing
     newer = [other for other in target.versions if version.order < other.order]
-    for other in (version, *newer):
-        if other.id in service.secret_ids and not other.open_rollout_record(service.id):
-            return False  # the service has baked on this version, or on a newer one
-    return not any(service.id in other.blocks for other in newer)
+    has_baked = any(
+        v.id in service.secret_ids and not v.is_rolling_to(service.id) for v in (version, *newer)
+    )
+    return not has_baked and not any(service.id in other.blocks for other in newer)

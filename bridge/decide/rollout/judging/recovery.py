@@ -126,8 +126,6 @@ def hold_retries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
         for b in rollout.ready
         if is_retry_without_verdict(b) and not is_exempt_from(Gate.NEXT_TRY, b)
     ]
-    if not tries:
-        return
     repairs = _retries_due_during_outage(
         rollout, [binding for binding in tries if binding.may_end_outage]
     )

@@ -256,15 +256,11 @@ def _versions_possibly_deployed_after_adoption(rollout: ServiceRollout) -> list[
     searched.
     """
     service = rollout.service
-    versions = []
-    for binding in rollout.bindings.values():
-        if binding.current is None or not binding.current.adopted:
-            continue
-        for version in binding.target.versions:
-            is_known = service.id in version.records or version.is_quarantined_for(service.id)
-            if not is_known and version.id not in service.secret_ids:
-                versions.append(version)
-    return versions
+    adopted = (b for b in rollout.bindings.values() if b.current and b.current.adopted)
+    absent = (v for b in adopted for v in b.target.versions if v.id not in service.secret_ids)
+    return [
+        v for v in absent if service.id not in v.records and not v.is_quarantined_for(service.id)
+    ]
 
 
 def _does_manual_rollback_reject_version(

@@ -179,10 +179,8 @@ def _other_version_in_spec_may_be_cause(failure: FailedUpdate, version: SecretVe
         if other.secret in unit and (other.id in failed_ids or not failure.reverted):
             continue
         record = other.open_rollout_record(service_id)
-        if service_id in other.quarantines:
-            return True  # it is quarantined for this service
-        if record and record.is_rollback:
-            return True  # the credential that the service was rolled back to may have expired
+        if service_id in other.quarantines or (record and record.is_rollback):
+            return True  # it has failed, or is a rollback target that may have expired
         if not record and other.secret in unit:
             continue  # a stack deploy brought it, and the failed tasks did not have it
         if not (_is_version_proven(failure, other) or other.finished_rollout_to(service_id)):
@@ -260,9 +258,8 @@ def set_aside_rest_of_failed_units(rollout: ServiceRollout) -> None:
         for version in rest_of_failed_unit(rollout, binding):
             other = rollout.bindings[version.secret]
             former = other.version_before(version)
-            if former is None or other.target.why_withheld(former):
-                continue  # it has no way back
-            if version.is_quarantined_for(service_id):
+            has_way_back = former is not None and not other.target.why_withheld(former)
+            if not has_way_back or version.is_quarantined_for(service_id):
                 continue
             rollout.reverted.add(version.secret)
             if not any(note.secret_id == version.id for note in rollout.notes):
@@ -341,14 +338,8 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
         )
         return
 
-    message = failure.why
-    if change.record.untried:
-        message += (
-            f"; they are the first ones of {service.name} on {version.docker_name}, which works on"
-            " others"
-        )
     steps = steps_to_restart_if_swarm_gave_up(rollout)
-    rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message, steps)
+    rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, failure.why, steps)
     former = rollout.bindings[version.secret].target.version_before_rollback(service.id)
     is_operators_choice = former and version.order < former.order
     if is_operators_choice or _did_version_become_good_without_service(rollout, change):

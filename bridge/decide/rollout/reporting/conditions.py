@@ -11,7 +11,7 @@ from bridge.decide.rollout.binding.rollback import (
 )
 from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.judging.records import REASON_BY_QUARANTINE_CAUSE, last_rollout_event_at
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import RolloutOutlook, ServiceRollout, outlook_of
 from bridge.decide.rollout.situations.availability import time_when_hidden_crash_loop_is_over
 from bridge.decide.rollout.situations.jobs import (
     scaled_to_zero_message,
@@ -19,7 +19,6 @@ from bridge.decide.rollout.situations.jobs import (
     steps_to_run_job,
     update_to_start_forced_job,
 )
-from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
 from bridge.decide.versions.adoption import advice_for_adoption_quarantine
 from bridge.model.advice.step import (
@@ -243,9 +242,12 @@ def _report_unhealthy(rollout: ServiceRollout, error: str, steps: Steps = ()) ->
     if len(last) < len(versions):
         hint = f"; {', '.join(sorted(last))} changed last of its {len(versions)} secrets"
     causes = _secrets_that_may_cause_failure(rollout)
+    has_failed_run = rollout.service.is_job and rollout.history.latest_crashed_run()
     for version in versions:
         if version.secret in causes:
-            message = error + hint + _message_suffix_if_version_unproven(rollout, version)
+            message = error + hint
+            if has_failed_run and not (version.is_rollout_complete or version.leased):
+                message += f"; no run has worked on {version.docker_name}"
             rollout.report(version.secret, State.DEGRADED, reason, message, steps)
         else:
             rank = Rank.FAILS_ON_OTHER_SECRET
@@ -267,26 +269,13 @@ def _secrets_that_may_cause_failure(rollout: ServiceRollout) -> set[str]:
 
 def _secrets_rolled_last(rollout: ServiceRollout) -> set[str]:
     """Return the names of the secrets in the service's latest rollout; all, if it never had one."""
-    times = {}
-    for version in rollout.versions:
-        target = rollout.bindings[version.secret].target
-        times[version.secret] = last_rollout_event_at(rollout.service, target.all_versions)
+    times = {
+        name: last_rollout_event_at(rollout.service, binding.target.all_versions)
+        for name, binding in rollout.bindings.items()
+        if binding.current
+    }
     latest = max((at for at in times.values() if at is not None), default=None)
     return {name for name, at in times.items() if at == latest}
-
-
-def _message_suffix_if_version_unproven(rollout: ServiceRollout, version: SecretVersion) -> str:
-    """Return a message suffix saying that the failing service has yet to prove the version.
-
-    Return an empty string if the version is good, or if the service has not crashed on it.
-    """
-    if version.is_rollout_complete:
-        return ""
-    if rollout.service.is_job and rollout.history.latest_crashed_run() and not version.leased:
-        return f"; no run has worked on {version.docker_name}"
-    if rollout.health.crashes_after_rollout(version):
-        return f"; {version.docker_name} is not good until the service recovers"
-    return ""
 
 
 def report_outdated_tasks(rollout: ServiceRollout, binding: Binding) -> None:

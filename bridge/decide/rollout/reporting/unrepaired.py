@@ -71,11 +71,8 @@ def may_delay_update_for_long(hold: Hold) -> bool:
     An operator can act on these holds, though some of them, such as a closed window, also end by
     themselves.
     """
-    if not hold.service:
-        return False
-    if hold.reason.family in (ReasonFamily.GATE, ReasonFamily.WITHDRAWN):
-        return True
-    return hold.reason in _OTHER_WITHHOLDING_REASONS
+    is_gate = hold.reason.family in (ReasonFamily.GATE, ReasonFamily.WITHDRAWN)
+    return bool(hold.service) and (is_gate or hold.reason in _OTHER_WITHHOLDING_REASONS)
 
 
 def _describe_how_service_fails(rollout: ServiceRollout) -> str | None:

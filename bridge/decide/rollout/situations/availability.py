@@ -195,9 +195,9 @@ def _was_service_up_after(rollout: ServiceRollout, since: float) -> bool:
     in_vain = (
         service.start_period + (service.unhealthy_after or RECENT_FAILURE_SECONDS) + RECOVERY_PERIOD
     )
-    for task in rollout.history.tasks_with_outcome([TaskOutcome.REPLACED]):
-        if task.state_at - max(task.created, since) > in_vain:
-            return True
+    replaced = rollout.history.tasks_with_outcome([TaskOutcome.REPLACED])
+    if any(task.state_at - max(task.created, since) > in_vain for task in replaced):
+        return True
     stopping = (
         task for task in rollout.observed.tasks if task.state == "running" and task.should_stop
     )
@@ -252,8 +252,8 @@ def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> di
         start = measured_start_seconds(service, rollout.context)
         return {WAS_UP + service.id: ServiceUpBeforeUpdate(rollout.context.now, start).write()}
     # Copy the label, since the version that has it may be pruned before the outage ends.
-    for version in binding.target.all_versions:
-        if version.read_from and (text := version.read_from.labels.get(WAS_UP + service.id)):
+    for version, text in _versions_with_label(rollout, WAS_UP):
+        if version.secret == binding.name:
             return {WAS_UP + service.id: text}
     return {}
 
@@ -351,11 +351,8 @@ def _are_tasks_missing_due_to_failure(
     if is_rolled_back_by_swarm(rollout.service) and rollout.service.update_started >= since:
         return True
     # Swarm may keep no ended task, and one that never becomes healthy may not end at all.
-    for version in labelled:
-        stopped_at = version.failed_or_blocked_at(rollout.service.id)
-        if stopped_at and parse_seconds(stopped_at) > since:
-            return True
-    return False
+    stopped_at = (version.failed_or_blocked_at(rollout.service.id) for version in labelled)
+    return any(at and parse_seconds(at) > since for at in stopped_at)
 
 
 def time_when_hidden_crash_loop_is_over(rollout: ServiceRollout) -> float | None:

@@ -22,10 +22,9 @@ def hold_if_no_node_takes_task(rollout: ServiceRollout, binding: Binding) -> Hol
     With ``stop-first``, the update would stop a running task without replacing it.
     """
     no_node = rollout.context.swarm.why_unschedulable(rollout.service)
-    if no_node is None:
+    # If that is outdated, no task is lost, and only a new one shows whether there is room by now.
+    if no_node is None or no_node.is_outdated:
         return None
-    if no_node.is_outdated:
-        return None  # no task is lost, and only a new one shows whether there is room by now
     is_urgent = (
         binding.is_rollback
         or binding.is_expiring
@@ -97,9 +96,8 @@ def report_down_for_lack_of_node(rollout: ServiceRollout) -> None:
     This applies even while somebody else's update, which cannot finish, is in progress.
     """
     service = rollout.service
-    if not rollout.status.lacks_tasks or rollout.status.changes:
-        return
-    if service.runs_to_completion or rollout.health.loop:
+    has_other_cause = rollout.status.changes or service.runs_to_completion or rollout.health.loop
+    if has_other_cause or not rollout.status.lacks_tasks:
         return
     no_node = rollout.context.swarm.why_unschedulable(service)
     if no_node is None or not no_node.unplaced:
