@@ -18,9 +18,8 @@ from bridge.decide.decision import (
     each_action_in_own_chain,
     merge_decisions,
 )
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import RolloutOutlook, ServiceRollout, outlook_of
 from bridge.decide.rollout.situations.failed_release import failed_release_of
-from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
 from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.versions.aliases import AliasState, services_using_aliases, why_value_unavailable
 from bridge.decide.versions.approvals import is_approved_outside_windows

@@ -8,7 +8,7 @@ import pytest
 from rich.console import Console
 
 from bridge.decide.cycle import decide_with_steps
-from bridge.decide.rollout.situations.outlook import RolloutOutlook, outlook_of
+from bridge.decide.rollout.service import RolloutOutlook, outlook_of
 from bridge.model.cycle.findings import StatusFinding, outranked_findings, top_ranked
 from bridge.model.cycle.memory import Memory, PendingConfirmation
 from bridge.model.cycle.ranks import Rank
