@@ -17,7 +17,7 @@ from typing import Any
 from bridge.apply.contents import ContentComparer, FileContents
 from bridge.apply.damage import RenderedVersion, assess_damage, is_template_in_use
 from bridge.apply.version_reader import version_reader
-from bridge.check.causes import cause_key_for_refused_content
+from bridge.check.summary import cause_key_for_refused_content
 from bridge.decide.inputs.fields import require_usable_names
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.inputs.trees import tree_that_provides_secret

@@ -127,7 +127,7 @@ class OutageToleranceReader:
         self, secret: DesiredSecret, in_use: Iterable[SecretVersion]
     ) -> TtlLimit | None:
         """Return a secret's reserve, by its settings and its credentials; None if it is unknown."""
-        least = min(self.tolerances_of(secret), default=None)
+        least = min(self._tolerances_of(secret), default=None)
         if least is None:
             return None
         for version in in_use:
@@ -138,7 +138,7 @@ class OutageToleranceReader:
                 least = TtlLimit(seconds, _IN_USE)
         return least
 
-    def tolerances_of(self, secret: DesiredSecret) -> Iterator[TtlLimit]:
+    def _tolerances_of(self, secret: DesiredSecret) -> Iterator[TtlLimit]:
         """Yield the reserve that each limit leaves a secret; nothing if its lifetime is unknown."""
         source = secret.content.lease.role if secret.content.lease else secret.source
         document = self._view.paths.get(source)

@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from bridge.check.causes import NO_VAULT
+from bridge.check.summary import NO_VAULT
 from bridge.errors import Exit, NotDelivered, VaultError, VaultRefused
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.notification import Receiver

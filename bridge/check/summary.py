@@ -9,6 +9,14 @@ from bridge.model.reporting.findings import Finding, Level, lacks_rights, missin
 from bridge.model.swarm.view import group_by_key
 from bridge.report.terminal.rows import abbreviated_list, counted
 
+NO_VAULT = "no usable answer from Vault"
+
+
+def cause_key_for_refused_content(secret: str, reason: str) -> str:
+    """Return the key for a current version that does not fit a secret."""
+    return f"{reason} in the content of {secret}"
+
+
 _MAX_PASSED_LISTED = 6
 """Passed checks of secrets and services that are listed; more are only counted."""
 

@@ -9,7 +9,6 @@ from posixpath import basename, normpath
 from typing import Any, TypeVar
 
 from bridge import encode
-from bridge.check.causes import cause_key_for_refused_content
 from bridge.check.logins_and_probes import check_probes
 from bridge.check.service_settings import (
     Json,
@@ -28,6 +27,7 @@ from bridge.check.stacks import (
     check_aliases,
     check_for_stack_services_without_alias,
 )
+from bridge.check.summary import cause_key_for_refused_content
 from bridge.decide.context import Context
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve_trees_and_labels

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from bridge.check.causes import NO_VAULT
 from bridge.check.contents import check_field_names, check_values
 from bridge.check.folder_lists import check_folder_polling, check_polling
+from bridge.check.summary import NO_VAULT
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.errors import Exit, NotVault, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.desired import Desired

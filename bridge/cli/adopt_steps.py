@@ -65,7 +65,7 @@ def adopt_secrets(
     ):
         view = read_swarm_view(swarm, configuration.desired.instance, time.time())
         adoptable, refused = _find_adoptable(
-            configuration, names, (vault, swarm), view, patterns=patterns, config=options.config
+            configuration, names, vault, swarm, view, patterns=patterns, config=options.config
         )
         operator = Operator(swarm, configuration.desired, by=this_account())
         matches = {
@@ -160,14 +160,14 @@ def _no_value_in_use_matches_vault(comparisons: tuple[HandMadeComparison, ...]) 
 def _find_adoptable(
     configuration: Configuration,
     names: tuple[str, ...],
-    servers: tuple[Vault, Swarm],
+    vault: Vault,
+    swarm: Swarm,
     view: SwarmView,
     *,
     patterns: tuple[str, ...],
     config: str,
 ) -> tuple[dict[str, tuple[HandMadeComparison, ...]], dict[str, str]]:
     """Return the adoptable Docker secrets and the reasons for refusals, both by secret name."""
-    vault, swarm = servers
     desired, now = configuration.desired, time.time()
     adoptable: dict[str, tuple[HandMadeComparison, ...]] = {}
     refused: dict[str, str] = {}
@@ -189,7 +189,7 @@ def _find_adoptable(
             comparisons = compare_with_vault(
                 secrets[name],
                 desired.instance,
-                servers,
+                (vault, swarm),
                 view,
                 now,
                 patterns=patterns,

@@ -10,15 +10,11 @@ import os
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
-from typing import TYPE_CHECKING
 
 import click
 from click.shell_completion import BashComplete, CompletionItem, FishComplete, ZshComplete
 
 from bridge.cli.shared import DEFAULT_CONFIG, Options, command, print_json
-
-if TYPE_CHECKING:
-    from bridge.config import Configuration
 
 SHELLS = {"bash": BashComplete, "zsh": ZshComplete, "fish": FishComplete}
 COMPLETION_TIMEOUT = 2.0
@@ -93,29 +89,19 @@ def _configured_secret_names(file: str) -> Iterator[str]:
     data = read_with_includes(file).data
     yield from data.get("secrets") or ()
     if data.get("trees"):
-        yield from _mirrored_secret_names(_load_quietly(file))
+        yield from _mirrored_names_without_entry(file)
 
 
 def _mirrored_names_without_entry(file: str) -> set[str]:
-    configuration = _load_quietly(file)
-    return _mirrored_secret_names(configuration) - {
-        secret.name for secret in configuration.desired.secrets
-    }
-
-
-def _load_quietly(file: str) -> Configuration:
-    """Read the configuration without printing warnings, which the shell would offer as names."""
     from bridge.config import load
-
-    return load(file, os.environ)
-
-
-def _mirrored_secret_names(configuration: Configuration) -> set[str]:
     from bridge.model.versions.labels import origin_of
     from bridge.servers.swarm import Swarm
 
+    # `Options.load` would print warnings, which the shell would offer as names.
+    configuration = load(file, os.environ)
     with closing(Swarm(configuration.settings.docker)) as swarm:
         labels = [secret["Spec"].get("Labels") or {} for secret in swarm.secrets()]
-    origins = [origin for secret_labels in labels if (origin := origin_of(secret_labels))]
-    instance = configuration.desired.instance
-    return {origin.secret for origin in origins if origin.instance == instance}
+    origins = filter(None, map(origin_of, labels))
+    desired = configuration.desired
+    mirrored = {origin.secret for origin in origins if origin.instance == desired.instance}
+    return mirrored - {secret.name for secret in desired.secrets}

@@ -7,7 +7,7 @@ import os
 import re
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
@@ -18,7 +18,6 @@ from bridge.cli.shared import Options, command, print_json, unreadable_as_usage_
 from bridge.errors import ConfigError, ConfigProblem
 
 if TYPE_CHECKING:
-    from bridge.setup.convert import ConvertedSecrets
     from bridge.setup.stack_file import Stack
 
 
@@ -132,60 +131,12 @@ def convert(
         say(
             "--path has no {name}, so all entries get the same value: correct their `kv`.", err=True
         )
-    for line in _next_steps_after_convert(result, compose_stack):
+    for line in conversion.next_steps(result, compose_stack):
         say(line, err=True)
     if options.as_json:
         print_json({"secrets": result.secrets})
     else:
         click.echo(result.text, nl=False)
-
-
-def _next_steps_after_convert(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
-    if not result.secrets and stack.is_running:
-        yield "No service uses a hand-made secret that needs an entry."
-    elif not result.secrets:
-        yield "No service of this stack uses an external secret."
-    if result.not_external:
-        # Each deploy would write a non-external secret again, so it cannot be an alias.
-        yield "Each deploy of a `file:` undoes an adoption."
-        yield "The names below are Docker's. SwarmCD gives others: see `docker secret ls`."
-        yield "To rotate a secret that is not external, declare it like this and convert again:"
-        for key in result.not_external:
-            yield _external_secret_yaml_line(
-                key, stack.secrets[key].name or f"{stack.name}_{key}", stack
-            )
-    if not result.secrets:
-        return
-    if any("services" in entry for entry in result.secrets.values()):
-        yield (
-            "A service listed in `services` gets its file back after a deploy that takes it away;"
-            " with --no-services the stack files decide."
-        )
-    yield "Next: correct each `kv`, and include the entries."
-    yield "Write the values in use to Vault with `vault-bridge adopt --copy`."
-    yield "Extend the policy, and run `vault-bridge adopt` before a bridge reads the entries."
-    if result.edits:
-        yield "Once `vault-bridge sync` has created the aliases, name them in the stack's file."
-        yield "Keep the keys that it has, since a key is the file's default name in the container:"
-        yield from (
-            _external_secret_yaml_line(key, alias, stack) for key, alias in result.edits.items()
-        )
-    if result.edits and stack.is_running:  # the swarm does not know the file's version
-        yield "If the file's version is below 3.5, write `{external: {name: ALIAS}}` instead."
-    if stack.is_running:
-        yield "A service without a stack file needs no edit."
-        yield "The steps: docs/how-to/from-hand-rotation.md"
-
-
-def _external_secret_yaml_line(key: str, name: str, stack: Stack) -> str:
-    """Return the line of a stack file that declares an external secret."""
-    from bridge.encode.yaml import inline
-
-    if key == name:
-        return f"  {inline(key)}: {{external: true}}"
-    if re.fullmatch(r"3\.[0-4]", stack.version):  # `name` came with 3.5
-        return f"  {inline(key)}: {{external: {{name: {inline(name)}}}}}"
-    return f"  {inline(key)}: {{external: true, name: {inline(name)}}}"
 
 
 def _read_running_stack(options: Options, name: str) -> Stack:

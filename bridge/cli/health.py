@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import re
 import sys
+from collections.abc import Iterable
+from contextlib import suppress
 
 import click
 
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
 from bridge.errors import Exit
+from bridge.runtime.text_files import decode, read_bytes
 
 
 @command
@@ -22,9 +26,51 @@ def health(options: Options) -> None:
     """
     from bridge.health.endpoint import query_health
 
-    answer = query_health(options.instance())
+    answer = query_health(_instance_of(options))
     if options.as_json:
         print_json({"healthy": answer.healthy, "message": answer.message})
     else:
         say(f"{'healthy' if answer.healthy else 'unhealthy'}: {answer.message}")
     sys.exit(Exit.DONE if answer.healthy else Exit.UNEXPECTED)
+
+
+DEFAULT = "default"
+
+_KEY = re.compile(r"[A-Za-z_]+:(\s|$)")
+_INSTANCE_LINE = re.compile(
+    r"instance:[ ]+(?:\"([\w.-]+)\"|'([\w.-]+)'|([A-Za-z][\w.-]*))[ ]*(?:[ ]#.*)?"
+)
+_YAML_KEYWORD = re.compile(r"(?i)true|false|yes|no|on|off|null")
+
+
+def _instance_of(options: Options) -> str:
+    """Return the instance of the configuration. Raises ``ConfigError``.
+
+    A container's health check runs every few seconds, and loading the whole file would dominate its
+    cost. Nor do errors elsewhere in it matter here, which the running bridge may have rejected.
+    """
+    name = None
+    with suppress(OSError, ValueError):
+        name = instance_name(decode(read_bytes(options.config)).split("\n"))
+    return name or options.load().desired.instance
+
+
+def instance_name(lines: Iterable[str]) -> str | None:
+    """Return the configured instance name, or None if finding it takes a YAML parser.
+
+    A parser is needed if any line starts with something other than a plain key, a comment or a list
+    item, or if ``instance`` is repeated or not a simple string.
+    """
+    names: list[str | None] = []
+    for line in lines:
+        if line[:1] in " #\r\n-":
+            continue
+        if not _KEY.match(line):
+            return None
+        if line.startswith("instance:"):
+            match = _INSTANCE_LINE.fullmatch(line.rstrip())
+            names.append(next(filter(None, match.groups())) if match else None)
+    if not names:
+        return DEFAULT
+    name = names[0]
+    return name if len(names) == 1 and name and not _YAML_KEYWORD.fullmatch(name) else None

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,10 +18,6 @@ from bridge.errors import Exit
 
 if TYPE_CHECKING:
     from bridge.config import Configuration
-    from bridge.model.cycle.memory import Memory
-    from bridge.model.cycle.plan import Plan
-    from bridge.model.cycle.snapshot import Snapshot
-    from bridge.model.cycle.world import World
     from bridge.model.vault.view import VaultView
     from bridge.model.versions.source import Source
 
@@ -72,6 +69,7 @@ def plan(
     from bridge.decide.preview.forecast import forecast_changes
     from bridge.model.cycle.plan_file import PlanFile
     from bridge.model.text.times import timestamp
+    from bridge.operate.daemon_client import plan_from_local_snapshot
     from bridge.report.status.exits import exit_code
     from bridge.report.status.origin import print_snapshot_age, vault_data_origin_json
     from bridge.report.status.plan import plan_json, plan_markdown, print_plan
@@ -82,19 +80,23 @@ def plan(
         raise click.UsageError("`--out -` writes to stdout: leave out --json and --format")
     configuration = options.load(apply_fields=now, warn=True)
     desired = configuration.desired
-    world, planned, memory, snapshot = _make_plan(configuration, ask_vault=ask_vault)
+    read_vault = partial(read_sources_from_vault, configuration)
+    local = None if ask_vault else plan_from_local_snapshot(configuration, read_vault, fresh=True)
+    if local:
+        world, planned, snapshot = local
+        memory = snapshot.memory
+    else:
+        with open_loop(configuration) as loop:
+            world, planned = loop.plan()
+            memory = loop.memory
+        snapshot = None
     at = time.time()
     forecast = forecast_changes(desired, world, planned, memory, at)
     max_in_flight = desired.rollout.max_services_in_flight(forecast.counts["roll"])
     if out:
         file = PlanFile.of(desired.instance, desired.digest, timestamp(at), forecast.changes)
 
-        if out == STDIO:
-            click.echo(file.write(), nl=False)
-        elif not out.parent.is_dir():
-            raise click.UsageError(f"{out}: there is no folder {out.parent}")
-        else:
-            write_atomically(out, file.write().encode(), 0o600)
+        _write_plan(out, file.write())
     if options.as_json:
         print_json(plan_json(planned, forecast) | {"vault": vault_data_origin_json(snapshot)})
     elif form == "markdown":
@@ -110,6 +112,16 @@ def plan(
     sys.exit(exit_code(forecast))
 
 
+def _write_plan(out: Path, text: str) -> None:
+    """Write a plan to a file that only its owner can read, or to stdout."""
+    if out == STDIO:
+        click.echo(text, nl=False)
+    elif not out.parent.is_dir():
+        raise click.UsageError(f"{out}: there is no folder {out.parent}")
+    else:
+        write_atomically(out, text.encode(), 0o600)
+
+
 def _plan_written_message(out: Path, *, from_local_bridge: bool) -> str:
     """Return a message on where the plan was written, and how to carry it out.
 
@@ -123,34 +135,11 @@ def _plan_written_message(out: Path, *, from_local_bridge: bool) -> str:
     return f"Written to {where}; `vault-bridge sync --plan {out}` carries out this plan."
 
 
-def _make_plan(
-    configuration: Configuration, *, ask_vault: bool
-) -> tuple[World, Plan, Memory, Snapshot | None]:
-    """Plan with the local bridge's snapshot of Vault, or else by querying Vault."""
-    from bridge.operate.daemon_client import plan_from_local_snapshot
+def read_sources_from_vault(configuration: Configuration, sources: Sequence[Source]) -> VaultView:
+    """Read sources from Vault, with a login of this command's own."""
+    from bridge.observe.vault.read import read_vault_view
+    from bridge.servers.vault import Vault
+    from bridge.sources.units import ReadUnits
 
-    local_plan = (
-        None
-        if ask_vault
-        else plan_from_local_snapshot(configuration, vault_source_reader(configuration), fresh=True)
-    )
-    if local_plan is not None:
-        world, planned, snapshot = local_plan
-        return world, planned, snapshot.memory, snapshot
-    with open_loop(configuration) as loop:
-        world, planned = loop.plan()
-        return world, planned, loop.memory, None
-
-
-def vault_source_reader(configuration: Configuration) -> Callable[[Sequence[Source]], VaultView]:
-    """Return a function that reads sources from Vault, with a login of its own."""
-
-    def ask(sources: Sequence[Source]) -> VaultView:
-        from bridge.observe.vault.read import read_vault_view
-        from bridge.servers.vault import Vault
-        from bridge.sources.units import ReadUnits
-
-        with closing(Vault.for_command(configuration.settings.vault)) as vault:
-            return read_vault_view(vault, ReadUnits(sources), time.time())
-
-    return ask
+    with closing(Vault.for_command(configuration.settings.vault)) as vault:
+        return read_vault_view(vault, ReadUnits(sources), time.time())

@@ -95,7 +95,6 @@ def _drop_and_report_alias_keys(
 ) -> CurrentNames:
 
     aliases = stack_keys_naming_aliases(stack, keys, desired, view)
-    names = names.without(aliases)
     if stack.services and aliases:
         say(f"Left alone, since they name an alias: {', '.join(aliases)}", err=True)
     elif aliases:
@@ -105,7 +104,8 @@ def _drop_and_report_alias_keys(
             " there, or an alias under another key, use `vault-bridge render COMPOSE_FILE`.",
             err=True,
         )
-    return names
+    current = {key: version for key, version in names.current.items() if key not in aliases}
+    return CurrentNames(current, names.absent)  # an alias without a version is still absent
 
 
 def _warn_of_unfinished_rollouts(names: CurrentNames, view: SwarmView) -> None:

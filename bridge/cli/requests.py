@@ -187,9 +187,20 @@ def _leaked_users_with_lasting_sessions(
 def _print_request(
     summary: str, operator: Operator, wait: object, arguments: dict[str, Any]
 ) -> None:
+    """Print a request. Without ``--wait``, add that the exit code says nothing about the result."""
     say(summary)
-    if operator.has_requested and not wait:
-        say(_request_only_recorded_message(**arguments))
+    if wait or not operator.has_requested:
+        return
+    status = f"vault-bridge status {arguments['name']}".strip()
+    if arguments.get("now") or arguments.get("revoke_first"):
+        say(
+            f"The request is only recorded, and nothing is revoked yet: see `{status}`."
+            " With `--wait=ended` this command waits for the revocation."
+        )
+    else:
+        say(
+            f"The request is only recorded: `{status}` shows whether the bridge has carried it out."
+        )
 
 
 @dataclass(slots=True)
@@ -298,19 +309,6 @@ def _warn_of_unrevoked_credentials(plan: Plan, name: str) -> Exit:
         err=True,
     )
     return Exit.HELD
-
-
-def _request_only_recorded_message(
-    *, name: str, now: bool = False, revoke_first: bool = False, **_: object
-) -> str:
-    """Return the note that a command's exit code says nothing about the result."""
-    status = f"vault-bridge status {name}".strip()
-    if now or revoke_first:
-        return (
-            f"The request is only recorded, and nothing is revoked yet: see `{status}`."
-            " With `--wait=ended` this command waits for the revocation."
-        )
-    return f"The request is only recorded: `{status}` shows whether the bridge has carried it out."
 
 
 def _load_configuration_for_request(

@@ -144,21 +144,6 @@ class Options:
             logs.configure_for_progress_display(screen, write)
         return screen
 
-    def instance(self) -> str:
-        """Return the instance of the configuration. Raises ``ConfigError``.
-
-        The whole file is parsed only if a scan for the name fails: errors elsewhere in it, which
-        the running bridge may have rejected, do not matter here.
-        """
-        from bridge.keys.instance_name import instance_name
-        from bridge.runtime.text_files import decode, read_bytes
-
-        try:
-            name = instance_name(decode(read_bytes(self.config)).split("\n"))
-        except (OSError, ValueError):
-            name = None
-        return name or self.load().desired.instance
-
     @property
     def has_config_file(self) -> bool:
         """Whether a configuration file was named, or exists at the default path."""

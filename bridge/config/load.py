@@ -14,11 +14,11 @@ from typing import Any
 from pydantic import ValidationError
 
 from bridge.config import schema
-from bridge.config.defaults import apply_defaults
 from bridge.config.docker_context import docker_settings_from_environment
+from bridge.config.editor_schema import problems_from_pydantic
 from bridge.config.kv_mounts import default_mount_warnings
 from bridge.config.rules import config_warnings, cross_key_errors, missing_field_error
-from bridge.config.schema import reserved_path_excludes
+from bridge.config.schema import apply_defaults, reserved_path_excludes
 from bridge.config.secrets import (
     File,
     Lease,
@@ -30,7 +30,6 @@ from bridge.config.secrets import (
     service_rules,
     source_section_of,
 )
-from bridge.config.validation_errors import problems_from_pydantic
 from bridge.config.yaml_file import YamlDocument, read_with_includes
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.keys.locations import resolve_path_in_folder

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, cast
 
-from bridge.config.defaults import apply_defaults
 from bridge.config.editor_schema import alternative_schemas, json_schema
 from bridge.config.load import fill_from_environment
+from bridge.config.schema import apply_defaults
 from bridge.config.yaml_file import read_with_includes
 from bridge.encode.yaml import Dumper, dump
-from bridge.keys.written import IntWithYamlText
+from bridge.keys.values import IntWithYamlText
 
 Json = dict[str, Any]
 

@@ -89,7 +89,9 @@ def _exposed_http_port_warnings(data: dict[str, Any]) -> ValidationErrors:
         yield ("http", "listen"), message
 
 
-def _docker_errors(data: dict[str, Any]) -> ValidationErrors:
+def _tls_errors(data: dict[str, Any]) -> ValidationErrors:
+    for section in ("vault", "http"):
+        yield from _key_pair_errors(section, as_mapping(data.get(section)))
     docker = as_mapping(data.get("docker"))
     try:
         host = docker_host(str(docker.get("host", "")))
@@ -103,11 +105,6 @@ def _docker_errors(data: dict[str, Any]) -> ValidationErrors:
         )
         yield ("docker", "host"), message
     yield from _key_pair_errors("docker", docker)
-
-
-def _certificate_errors(data: dict[str, Any]) -> ValidationErrors:
-    for section in ("vault", "http"):
-        yield from _key_pair_errors(section, as_mapping(data.get(section)))
 
 
 def _key_pair_errors(section: str, settings: Mapping[str, Any]) -> ValidationErrors:
@@ -406,26 +403,20 @@ def _file_sections(name: str, secret: object) -> Iterator[tuple[Key, str, Mappin
 
 def _keystore_errors(data: Mapping[str, Any]) -> ValidationErrors:
     for name, secret in as_mapping(data.get("secrets")).items():
-        for key, _, section in _file_sections(name, secret):
-            for subkey, message in _file_keystore_errors(section, as_mapping(secret)):
-                yield (*key, subkey), message
-
-
-def _file_keystore_errors(
-    file: Mapping[str, Any], secret: Mapping[str, Any]
-) -> Iterator[tuple[str, str]]:
-    if file.get("format") != "pkcs12":
-        if "password_file" in file:
-            yield "password_file", "it is for `format: pkcs12`: leave this out"
-        return
-    if "pki" not in secret:
-        yield "format", "`pkcs12` is for `pki`; a keystore in KV takes `decode: base64`"
-    elif "password_file" not in file:
-        yield "format", "`pkcs12` needs `password_file` beside it"
-    if "template_driver" in secret:
-        yield "format", "Docker cannot expand a keystore: leave `template_driver` out"
-    if "trailing_newline" in file:
-        yield "trailing_newline", "a keystore is not text: leave this out"
+        for key, _, file in _file_sections(name, secret):
+            if file.get("format") != "pkcs12":
+                if "password_file" in file:
+                    yield (*key, "password_file"), "it is for `format: pkcs12`: leave this out"
+                continue
+            at = (*key, "format")
+            if "pki" not in secret:
+                yield at, "`pkcs12` is for `pki`; a keystore in KV takes `decode: base64`"
+            elif "password_file" not in file:
+                yield at, "`pkcs12` needs `password_file` beside it"
+            if "template_driver" in secret:
+                yield at, "Docker cannot expand a keystore: leave `template_driver` out"
+            if "trailing_newline" in file:
+                yield (*key, "trailing_newline"), "a keystore is not text: leave this out"
 
 
 def _clashes_in_adopt_names(data: Mapping[str, Any]) -> ValidationErrors:
@@ -504,8 +495,7 @@ def missing_field_error(kind: AnyKind, section: Model, content: Content) -> str:
 
 _RULES = (
     _trigger_errors,
-    _docker_errors,
-    _certificate_errors,
+    _tls_errors,
     _window_errors,
     probe_key_errors,
     _name_clashes,

@@ -14,7 +14,7 @@ from typing import Any
 
 import yaml
 
-from bridge.keys.written import IntWithYamlText
+from bridge.keys.values import IntWithYamlText
 from bridge.runtime.text_files import MAX_FILE_BYTES, MIB
 
 Key = tuple[str | int, ...]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from functools import partial
-from typing import Annotated, Any
+from typing import Annotated, Any, Self
 
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
@@ -23,10 +23,22 @@ from bridge.keys.locations import (
     vault_address,
     vault_path,
 )
-from bridge.keys.written import IntWithYamlText
 from bridge.model.configuration.settings import SshAddress, listen_address
 from bridge.model.swarm.file_fields import read_mode, read_owner, read_target
 from bridge.model.versions.names import MAX_INSTANCE, NAME_RULE, is_valid_name
+
+
+class IntWithYamlText(int):
+    """An integer with its source text, needed because YAML parses ``0400`` as 256."""
+
+    text: str
+
+    def __new__(cls, value: int, text: str) -> Self:
+        """Create the integer and attach its source text."""
+        number = super().__new__(cls, value)
+        number.text = text
+        return number
+
 
 _SOCKET = re.compile(r"(?:unix:)?(/(?!/).+)", re.IGNORECASE)
 

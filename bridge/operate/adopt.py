@@ -155,7 +155,7 @@ def compare_with_vault(
     # Among equal Docker secrets, the one that most services use becomes the version.
     unmatched = sorted(hand_made, key=lambda each: -len(view.services_by_secret.get(each.id, ())))
     results = {docker.id: _without_match(docker, secret, view) for docker in hand_made}
-    _match_versions(secret, unmatched, servers, mirrored, results, now)
+    _match_versions(secret, unmatched, *servers, mirrored, results, now)
     return tuple(results.values())
 
 
@@ -172,7 +172,8 @@ def _without_match(
 def _match_versions(
     secret: DesiredSecret,
     unmatched: list[DockerSecret],
-    servers: tuple[Vault, Swarm],
+    vault: Vault,
+    swarm: Swarm,
     mirrored: Mapping[Identity, DockerSecret],
     results: dict[str, HandMadeComparison],
     now: float,
@@ -186,7 +187,6 @@ def _match_versions(
     Raises:
         CannotAdopt: None of them has Vault's current version.
     """
-    vault, swarm = servers
     current, readable = _current_and_readable_versions(vault, secret.source, now)
     for identity in readable:
         match = mirrored.get(identity)

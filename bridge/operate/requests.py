@@ -733,15 +733,14 @@ class Operator:
 
     def _versions_of_secret(self, view: SwarmView, name: str) -> list[SecretVersion]:
         """Return the mirrored versions of a secret, newest first. Raises ``NoSuchSecret``."""
-        secrets = self._desired_secrets(view)
-        configured = next((s for s in secrets if s.name == name), None)
+        configured = self._secret_named(name, view)
         versions = [
             version
             for version in view.versions_of(self._desired.instance, name)
             if configured is None or version.identity.source == configured.source
         ]
         if configured is None and not versions:
-            names = [secret.name for secret in secrets]
+            names = [secret.name for secret in self._desired_secrets(view)]
             similar = closest_name(re.sub(r"_v\d+$", "", name), names)
             suggestion = f"did you mean {similar}? " if similar else ""
             listed = ", ".join(names) or "none"

@@ -14,7 +14,7 @@ from dataclasses import field as made_by
 from functools import partial
 from typing import Any
 
-from bridge.encode.yaml import dump
+from bridge.encode.yaml import dump, inline
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import Desired, DesiredSecret
@@ -435,3 +435,50 @@ def _labels(spec: Spec) -> Mapping[str, str]:
 
 def _problem_factory_for(name: str) -> Locate:
     return partial(ConfigProblem, name, 0, "")
+
+
+def next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
+    """Yield the lines that tell the user what to do with the entries."""
+    if not result.secrets and stack.is_running:
+        yield "No service uses a hand-made secret that needs an entry."
+    elif not result.secrets:
+        yield "No service of this stack uses an external secret."
+    if result.not_external:
+        # Each deploy would write a non-external secret again, so it cannot be an alias.
+        yield "Each deploy of a `file:` undoes an adoption."
+        yield "The names below are Docker's. SwarmCD gives others: see `docker secret ls`."
+        yield "To rotate a secret that is not external, declare it like this and convert again:"
+        for key in result.not_external:
+            yield _external_secret_yaml_line(
+                key, stack.secrets[key].name or f"{stack.name}_{key}", stack
+            )
+    if not result.secrets:
+        return
+    if any("services" in entry for entry in result.secrets.values()):
+        yield (
+            "A service listed in `services` gets its file back after a deploy that takes it away;"
+            " with --no-services the stack files decide."
+        )
+    yield "Next: correct each `kv`, and include the entries."
+    yield "Write the values in use to Vault with `vault-bridge adopt --copy`."
+    yield "Extend the policy, and run `vault-bridge adopt` before a bridge reads the entries."
+    if result.edits:
+        yield "Once `vault-bridge sync` has created the aliases, name them in the stack's file."
+        yield "Keep the keys that it has, since a key is the file's default name in the container:"
+        yield from (
+            _external_secret_yaml_line(key, alias, stack) for key, alias in result.edits.items()
+        )
+    if result.edits and stack.is_running:  # the swarm does not know the file's version
+        yield "If the file's version is below 3.5, write `{external: {name: ALIAS}}` instead."
+    if stack.is_running:
+        yield "A service without a stack file needs no edit."
+        yield "The steps: docs/how-to/from-hand-rotation.md"
+
+
+def _external_secret_yaml_line(key: str, name: str, stack: Stack) -> str:
+    """Return the line of a stack file that declares an external secret."""
+    if key == name:
+        return f"  {inline(key)}: {{external: true}}"
+    if re.fullmatch(r"3\.[0-4]", stack.version):  # `name` came with 3.5
+        return f"  {inline(key)}: {{external: {{name: {inline(name)}}}}}"
+    return f"  {inline(key)}: {{external: true, name: {inline(name)}}}"

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts, withholding_cause
@@ -45,11 +45,6 @@ class CurrentNames:
         current = {key: self.current[name] for key, name in keys.items() if name in self.current}
         needed = set(keys.values())
         return CurrentNames(current, tuple(name for name in self.absent if name in needed))
-
-    def without(self, keys: Collection[str]) -> CurrentNames:
-        """Return the names without some keys; a secret without a version is still absent."""
-        current = {key: version for key, version in self.current.items() if key not in keys}
-        return CurrentNames(current, self.absent)
 
 
 def merge_names(by_instance: Mapping[str, CurrentNames]) -> CurrentNames:

@@ -21,12 +21,12 @@ from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.stored.docker_secret import SECRET, is_extra_file_of_version
-from bridge.model.swarm.service import STACK_LABEL
+from bridge.model.swarm.service import STACK_LABEL, mount_path_of
 from bridge.model.versions.labels import INSTANCE, PREFIX, origin_of
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
 from bridge.sidecar import guarding, publishing
-from bridge.sidecar.engine import Json, OperatorEngine, container_spec, mounted_secrets, secret_path
+from bridge.sidecar.engine import Json, OperatorEngine, container_spec, mounted_secrets
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.stack_file import BridgeStackSecret, read_stack
 
@@ -99,7 +99,7 @@ class Deployment:
             if is_mirrored and (
                 labels[SECRET] in names or labels.get(INSTANCE) != desired.instance
             ):
-                references[secret_path(reference["File"]["Name"])] = reference
+                references[mount_path_of(reference["File"]["Name"])] = reference
         return references
 
     def read_secrets(self) -> dict[str, bytes]:

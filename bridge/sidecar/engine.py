@@ -9,7 +9,6 @@ from base64 import b64decode
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from io import BytesIO
-from pathlib import PurePosixPath
 from typing import Any
 
 import docker
@@ -18,9 +17,8 @@ from docker.utils import parse_repository_tag
 
 from bridge.errors import SwarmRefused, SwarmUnreachable
 from bridge.model.cycle.leadership import LeaderLeaseHolder, leader_lease_config_name
-from bridge.model.swarm.service import STACK_LABEL
+from bridge.model.swarm.service import STACK_LABEL, mount_path_of
 from bridge.model.text.masking import mask_engine_text
-from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
 from bridge.sidecar.launcher import PYTHON
 
 Json = dict[str, Any]
@@ -51,16 +49,12 @@ def container_spec(service: Json | None) -> Json:
     return dict(service["Spec"]["TaskTemplate"]["ContainerSpec"]) if service else {}
 
 
-def secret_path(target: str) -> str:
-    """Return the path in a task of a secret with this target."""
-    return str(PurePosixPath(MOUNTED_SECRETS_FOLDER, target))
-
-
 def mounted_secrets(container: Json) -> dict[str, str]:
     """Return the names of the Docker secrets in a ``ContainerSpec``, by their paths."""
     references = container.get("Secrets") or ()
     return {
-        secret_path(reference["File"]["Name"]): reference["SecretName"] for reference in references
+        mount_path_of(reference["File"]["Name"]): reference["SecretName"]
+        for reference in references
     }
 
 

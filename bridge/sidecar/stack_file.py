@@ -10,10 +10,10 @@ from typing import Any
 
 from bridge.config.yaml_file import read
 from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
-from bridge.model.swarm.service import GUARD_LABEL
+from bridge.model.swarm.service import GUARD_LABEL, mount_path_of
 from bridge.setup.stack_file import interpolate
 from bridge.sidecar import guarding, publishing
-from bridge.sidecar.engine import SOCKET_PATH, Json, secret_path
+from bridge.sidecar.engine import SOCKET_PATH, Json
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -159,7 +159,7 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
             image=str(bridge["image"]),
             environment=_parse_service_environment(bridge.get("environment") or {}),
             secrets={
-                secret_path(target): _parse_secret_definition(
+                mount_path_of(target): _parse_secret_definition(
                     key, data["secrets"][key], file.parent
                 )
                 for key, target in secrets

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -18,8 +18,6 @@ from bridge.cli.shared import Options, command
 if TYPE_CHECKING:
     from bridge.setup.first_config import InitialSecret
 
-_Function = TypeVar("_Function", bound=Callable[..., Any])
-
 
 def _parse_secrets(
     _context: click.Context, _option: click.Parameter, value: tuple[str, ...]
@@ -32,9 +30,7 @@ def _parse_secrets(
         raise click.BadParameter(str(error)) from None
 
 
-def _option_with_empty_default(*names: str, **settings: Any) -> Callable[[_Function], _Function]:
-    """Return an option that defaults to the empty string."""
-    return click.option(*names, **{"default": "", **settings})
+_option_with_empty_default = partial(click.option, default="")
 
 
 @command

@@ -71,6 +71,11 @@ class InitOptions:
         """Whether an option asks for the stack's files."""
         return bool(self.write_stack or self.publish or self.guard)
 
+    @property
+    def adds_guard_by_editing(self) -> bool:
+        """Whether the guard takes HAProxy's place in the stack file, whose other edits stay."""
+        return self.guard and self.existing and not self.force
+
 
 def ask_for_address_auth_and_run_as(given: InitOptions) -> InitOptions:
     """Return the options with Vault's address, the login, and how the bridge runs.

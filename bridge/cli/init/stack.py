@@ -114,17 +114,6 @@ def _file_text_or_empty(file: Path) -> str:
     return ""
 
 
-def _should_add_guard_by_editing_stack(given: InitOptions) -> bool:
-    return given.guard and given.existing and not given.force
-
-
-def replace_haproxy_with_guard_if_requested(launcher: Launcher, given: InitOptions) -> None:
-    """Replace HAProxy in an existing stack file if that is asked for; other edits stay."""
-    file = launcher.stack_file
-    if _should_add_guard_by_editing_stack(given) and file.exists() and not has_guard(file):
-        replace_haproxy_with_guard(launcher)
-
-
 def stack_before_and_after_guard(launcher: Launcher) -> tuple[str, str]:
     """Return the text of a stack file with HAProxy, and its text with the guard instead.
 
@@ -178,7 +167,7 @@ def stack_files_to_write(
         )
         if not token.exists():
             contents[token] = secrets.token_urlsafe(32)
-    elif _should_add_guard_by_editing_stack(given) and has_guard(file):
+    elif given.adds_guard_by_editing and has_guard(file):
         del contents[file]  # it is as it was asked for, with the operator's edits
     return contents, {launcher.file: MODE, token: 0o600}
 
@@ -192,7 +181,11 @@ def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iter
     if answers.publish:
         yield f"The status page will be at port {answers.publish} of each manager."
         yield f"Log in with any name, and the content of {Path(answers.folder, TOKEN)} as password."
-    yield from _next_steps_for_aliases(answers, launcher.file.name if launcher else program)
+    entries = (*answers.secrets, *answers.databases)
+    if aliases := ", ".join(entry.name for entry in entries if answers.has_alias(entry)):
+        adopt = f"{launcher.file.name if launcher else program} adopt"
+        yield f"Stack files can always refer to these aliases, with `external: true`: {aliases}"
+        yield f"If a hand-made Docker secret has such a name, `{adopt}` hands it over."
     yield "Next:"
     if launcher:
         if not _is_launcher_installed(launcher):
@@ -202,17 +195,6 @@ def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iter
         yield f"  {program} init --existing --guard"
     else:
         yield from (f"  {program} check", f"  {program} run")
-
-
-def _next_steps_for_aliases(answers: Answers, program: str) -> Iterator[str]:
-    secrets = (*answers.secrets, *answers.databases)
-    names = [secret.name for secret in secrets if answers.has_alias(secret)]
-    if not names:
-        return
-    yield (
-        f"Stack files can always refer to these aliases, with `external: true`: {', '.join(names)}"
-    )
-    yield f"If a hand-made Docker secret has such a name, `{program} adopt` hands it over."
 
 
 if TYPE_CHECKING:
@@ -291,3 +273,10 @@ def find_existing_login(
     # Without any part of this method's credential, a running bridge logs in by another method.
     is_deployed = f"{stack}_bridge" in services and bool(parts - {"ca"})
     return ExistingLogin(parts, is_deployed)
+
+
+def replace_haproxy_with_guard_if_requested(launcher: Launcher, given: InitOptions) -> None:
+    """Replace HAProxy in an existing stack file if that is asked for; other edits stay."""
+    file = launcher.stack_file
+    if given.adds_guard_by_editing and file.exists() and not has_guard(file):
+        replace_haproxy_with_guard(launcher)

@@ -29,16 +29,11 @@ class Grant:
     services: str
     secrets: tuple[str, ...] = ("*",)
 
-    def covers(self, service: str, secret: str) -> bool:
-        """Return whether this grant lets the service request the secret."""
-        return fnmatchcase(service, self.services) and any(
-            fnmatchcase(secret, pattern) for pattern in self.secrets
-        )
-
 
 def may_request_secret_by_label(grants: Iterable[Grant], service: str, secret: str) -> bool:
     """Return whether any grant lets the service request the secret."""
-    return any(grant.covers(service, secret) for grant in grants)
+    matching = (grant for grant in grants if fnmatchcase(service, grant.services))
+    return any(fnmatchcase(secret, pattern) for grant in matching for pattern in grant.secrets)
 
 
 Waves = tuple[tuple[str, ...], ...]

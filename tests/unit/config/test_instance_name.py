@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from bridge.cli.health import instance_name
 from bridge.config import load
-from bridge.keys.instance_name import instance_name
 
 _REST = "vault: {address: 'http://v:1', auth: {method: token, token_file: t}}\n"
 
