@@ -10,58 +10,55 @@ import click
 from bridge.cli.shared import Options, command, print_json
 
 _OPTIONS = (
-    click.option(
-        "--kind",
+    click.Option(
+        ["--kind"],
         required=True,
         type=click.Choice(("postgresql", "mariadb", "mysql", "mongodb", "postgres")),
         help="The kind of server; `postgres` means `postgresql`.",
     ),
-    click.option("--database", required=True, metavar="NAME", help="The application's database."),
-    click.option("--user", metavar="NAME", help="Its present user; `setup` requires it."),
-    click.option(
-        "--address",
+    click.Option(["--database"], required=True, metavar="NAME", help="The application's database."),
+    click.Option(["--user"], metavar="NAME", help="Its present user; `setup` requires it."),
+    click.Option(
+        ["--address"],
         required=True,
         metavar="HOST[:PORT]",
         help="Where Vault reaches the server; for a replica set of MongoDB, a list with commas.",
     ),
-    click.option(
-        "--tls",
+    click.Option(
+        ["--tls"],
         type=click.Choice(("verify-full", "require", "disable")),
         default="verify-full",
         show_default=True,
         help="How Vault connects; `require` encrypts, but verifies nothing.",
     ),
-    click.option(
-        "--ca",
+    click.Option(
+        ["--ca"],
         metavar="FILE",
         help="The server's private CA. For PostgreSQL, a path on Vault's machines.",
     ),
-    click.option(
-        "--client",
+    click.Option(
+        ["--client"],
         metavar="COMMAND",
         help="The client, logged in as an administrator, as in `psql -h db -U admin`.",
     ),
-    click.option(
-        "--name",
+    click.Option(
+        ["--name"],
         metavar="NAME",
         help="The role in Vault, and the prefix of new accounts; by default the database's name.",
     ),
-    click.option(
-        "--mount",
+    click.Option(
+        ["--mount"],
         metavar="PATH",
         help="The engine in Vault; by default the one that has the connection, or `database`.",
     ),
 )
 
 
-def _add_shared_click_options(function: Callable[..., None]) -> Callable[..., None]:
-    for option in reversed(_OPTIONS):
-        function = option(function)
-    return function
+def _database_command(function: Callable[..., None]) -> click.Command:
+    return command(function, *_OPTIONS)
 
 
-@command
-@_add_shared_click_options
+@_database_command
 @click.pass_obj
 def setup(options: Options, /, **given: Any) -> None:
     """Print the script that lets Vault create the users of a database.
@@ -78,8 +75,7 @@ def setup(options: Options, /, **given: Any) -> None:
     _print_script("setup", options, given)
 
 
-@command
-@_add_shared_click_options
+@_database_command
 @click.pass_obj
 def leave(options: Options, /, **given: Any) -> None:
     """Print the script that returns a database to a static user.

@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING
 import click
 
 from bridge import __version__
-from bridge.cli.shared import Options, command, console, open_loop
+from bridge.cli.shared import Options, command, console, stopping_on_signals
 from bridge.errors import ConfigError, Exit
 from bridge.model.reporting.events import Event
 from bridge.runtime import logs
+from bridge.runtime.processes import refuse_new_privileges
 
 if TYPE_CHECKING:
     from bridge.cli.screen import Screen
@@ -36,13 +37,13 @@ def run(options: Options) -> None:
     from bridge.evidence.auditor import PendingEvidence
     from bridge.health.endpoint import serving_queries
     from bridge.health.heartbeat import Heartbeat
+    from bridge.loop.controller import Loop
     from bridge.loop.outage import LastSwarmRead
     from bridge.model.reporting.vitals import health_status
     from bridge.operate.daemon_client import snapshot_for_command
     from bridge.publish import SinkDispatcher
     from bridge.publish.sinks import create_sinks
     from bridge.publish.vault_status import VaultStatusSink
-    from bridge.runtime.processes import refuse_new_privileges
     from bridge.servers.rechecks import PeriodicLoginChecks
     from bridge.servers.vault import Vault
 
@@ -68,14 +69,16 @@ def run(options: Options) -> None:
     while True:
         publishing.configure(configuration)
         with (
-            open_loop(
-                configuration,
-                vault,
-                heartbeat,
-                publishing.publish,
-                pending_evidence,
-                last_swarm_read,
-                rechecks=rechecks,
+            stopping_on_signals(
+                Loop(
+                    configuration,
+                    vault=vault,
+                    heartbeat=heartbeat,
+                    publish=publishing.publish,
+                    pending_evidence=pending_evidence,
+                    last_swarm_read=last_swarm_read,
+                    rechecks=rechecks,
+                )
             ) as loop,
             serving_queries(
                 configuration.desired.instance,

@@ -8,7 +8,7 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -31,12 +31,7 @@ if TYPE_CHECKING:
 
     from bridge.cli.screen import Screen
     from bridge.config import Configuration
-    from bridge.evidence.auditor import PendingEvidence
-    from bridge.health.heartbeat import Heartbeat
     from bridge.loop.controller import Loop
-    from bridge.loop.outage import LastSwarmRead
-    from bridge.model.cycle.plan import CycleReport
-    from bridge.servers.rechecks import PeriodicLoginChecks
     from bridge.servers.vault import Vault
 
 
@@ -352,39 +347,22 @@ def command(function: Callable[..., None], *more: click.Option) -> click.Command
 
 
 @contextmanager
-def open_loop(
-    configuration: Configuration,
-    vault: Vault | None = None,
-    heartbeat: Heartbeat | None = None,
-    publish: Callable[[CycleReport], object] | None = None,
-    pending_evidence: PendingEvidence | None = None,
-    last_swarm_read: LastSwarmRead | None = None,
-    *,
-    rechecks: PeriodicLoginChecks | None = None,
-) -> Iterator[Loop]:
-    """Yield a loop that stops after its current action on SIGTERM and SIGINT.
-
-    Args:
-        vault: An existing session to use, which outlives the loop.
-        heartbeat: Receives the loop's signs of life.
-        publish: Receives the report of each cycle.
-        pending_evidence: Evidence records that the previous loop could not write.
-        last_swarm_read: The previous loop's latest read of the swarm.
-        rechecks: The logins that the previous loop kept for ``precheck``.
-    """
+def open_loop(configuration: Configuration, vault: Vault | None = None) -> Iterator[Loop]:
+    """Yield a loop for one command. ``vault`` is an existing session, which outlives the loop."""
     from bridge.loop.controller import Loop
     from bridge.servers.vault import Vault
 
     session = vault or Vault.for_command(configuration.settings.vault)
-    loop = Loop(
-        configuration,
-        vault=session,
-        heartbeat=heartbeat,
-        publish=publish,
-        pending_evidence=pending_evidence,
-        last_swarm_read=last_swarm_read,
-        rechecks=rechecks,
-    )
+    with (
+        nullcontext() if vault else closing(session),
+        stopping_on_signals(Loop(configuration, vault=session)) as loop,
+    ):
+        yield loop
+
+
+@contextmanager
+def stopping_on_signals(loop: Loop) -> Iterator[Loop]:
+    """Yield a loop that stops after its current action on SIGTERM and SIGINT, and close it."""
 
     def on_signal(*_: object) -> None:
         loop.stop()
@@ -395,8 +373,6 @@ def open_loop(
         yield loop
     finally:
         loop.close()
-        if vault is None:
-            session.close()
         for number, handler in previous_handlers.items():
             signal.signal(number, handler)
 

@@ -185,25 +185,20 @@ def vault_settings_for_operator(
     own = vault_from_environment(environ)
     say(f"Vault: reached at {own.address}; the bridge will use {vault.address}", err=True)
     if given.has_token_option and not given.yes:
-        _confirm_destination_of_token(own.address, answers.address)
+        # A named token would go to the environment's Vault, which may be another one.
+        if not on_terminal():
+            raise click.UsageError(
+                f"the administrator's token would go to {own.address}, which your environment"
+                f" names, and not to {answers.address}. If both are the same Vault, add --yes."
+                " Otherwise correct or unset $VAULT_ADDR and $BAO_ADDR. The token was not sent"
+            )
+        question = (
+            f"Is {own.address} the same Vault as {answers.address}, and may it get the token?"
+        )
+        click.confirm(question, abort=True, err=True)
     if own.ca_file and Path(own.ca_file).exists():
         vault = replace(vault, ca_file=own.ca_file)
     return replace(vault, address=own.address, proxy=own.proxy, tls_server_name=own.tls_server_name)
-
-
-def _confirm_destination_of_token(destination: str, address: str) -> None:
-    """Ask before a named token goes to the environment's Vault, which may be another one.
-
-    Raises ``click.Abort`` on a no, and ``click.UsageError`` if nobody can be asked.
-    """
-    if not on_terminal():
-        raise click.UsageError(
-            f"the administrator's token would go to {destination}, which your environment names,"
-            f" and not to {address}. If both are the same Vault, add --yes. Otherwise correct or"
-            " unset $VAULT_ADDR and $BAO_ADDR. The token was not sent"
-        )
-    question = f"Is {destination} the same Vault as {address}, and may it get the token?"
-    click.confirm(question, abort=True, err=True)
 
 
 @contextmanager
