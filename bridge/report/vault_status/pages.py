@@ -132,7 +132,8 @@ def _state_and_reason(status: SecretStatus) -> tuple[str, str]:
     if status.state not in (State.SYNCED, State.ROLLING):
         return status.state, status.reason
     outcome = status.current_outcome
-    if outcome and outcome.state == "failed":
+    state_of_version = outcome.state if outcome else None
+    if state_of_version == "failed":
         return State.DEGRADED, Reason.ROLL_FAILED
     if status.lost:
         return State.DEGRADED, Reason.CREDENTIAL_ENDED  # until the replacement has arrived
