@@ -75,6 +75,7 @@ def test_a_service_that_crashes_after_docker_service_rollback_gets_the_present_v
     secrets = [(lab.name("key_v1"), "key")]
     lab.service("api", replicas=1, command=["sh", "-c", server], secrets=secrets, Mounts=[mount])
     bridge = lab.start()
+    bridge.wait_for("good")  # a version that has worked nowhere is never called unused
     present = lab.rotate("key")
     bridge.wait_for("unused")
     (folder / "values").write_text(revoked)
