@@ -141,12 +141,11 @@ class Applier:
     """Carries out plans.
 
     Args:
-        look: Reads the whole swarm, for actions that need a fresh view.
+        read_swarm: Reads the whole swarm, for actions that need a fresh view.
         fence: Renews the leader's lease, to make sure that this bridge still leads; returns whether
             that succeeded.
-        whole: Returns a context manager. Code inside it gets some time to finish when the bridge is
-            told to stop.
-        tell: Called with each outcome as soon as it is known, before the next action begins.
+        grace_period: Returns a context in which code gets some time to finish after a stop.
+        on_outcome: Called with each outcome as soon as it is known, before the next action begins.
         clock: Monotonic seconds.
         writes: Continues slow Vault writes in the background. A later call of ``apply`` returns
             their outcomes.
@@ -160,7 +159,7 @@ class Applier:
         instance: str,
         read_swarm: Callable[[], SwarmView],
         fence: Callable[[], bool],
-        whole: Callable[[], AbstractContextManager[None]] = nullcontext,
+        grace_period: Callable[[], AbstractContextManager[None]] = nullcontext,
         on_outcome: Callable[[Outcome], object] = lambda _: None,
         clock: Callable[[], float] = boot_clock,
         writes: BackgroundWrites | None = None,
@@ -185,14 +184,16 @@ class Applier:
         self.key_labeller = KeyLabeller(vault, self._swarm, clock)
         self.values = IssuedCredentialValues()
         self.field_names: FieldNames | None = None  # the loop sets it for each plan
-        self._switcher = AliasSwitcher(vault, self._swarm, values=self.values, whole=whole)
+        self._switcher = AliasSwitcher(
+            vault, self._swarm, values=self.values, grace_period=grace_period
+        )
         self._lease_manager = LeaseManager(
             vault,
             self._swarm,
             instance=instance,
             read_swarm=read_swarm,
             fence=fence,
-            whole=whole,
+            grace_period=grace_period,
             writes=self._writes,
             values=self.values,
             rechecks=rechecks,

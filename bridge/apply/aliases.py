@@ -85,8 +85,7 @@ class AliasSwitcher:
     """Switches aliases: removes each one, and creates it with the value of another version.
 
     Args:
-        whole: Returns a context manager. Code inside it gets some time to finish when the bridge is
-            told to stop.
+        grace_period: Returns a context in which code gets some time to finish after a stop.
         swarm: Also supplies the labels for a new alias: copies of versions' labels, and the labels
             that other tools had put on the former alias.
     """
@@ -97,12 +96,12 @@ class AliasSwitcher:
         swarm: SwarmWithLabelCopies,
         *,
         values: IssuedCredentialValues,
-        whole: Callable[[], AbstractContextManager[None]],
+        grace_period: Callable[[], AbstractContextManager[None]],
     ) -> None:
         self._vault = vault
         self._swarm = swarm
         self._values = values
-        self._grace = whole
+        self._grace = grace_period
 
     def switch(self, action: SwitchAlias) -> Outcome:
         """Switch the aliases of one secret.

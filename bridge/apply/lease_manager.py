@@ -122,11 +122,10 @@ class LeaseManager:
     """Issues, renews and revokes credentials and certificates in Vault.
 
     Args:
-        look: Reads the whole swarm.
+        read_swarm: Reads the whole swarm.
         fence: Renews the leader's lease, to make sure that this bridge still leads; returns whether
             that succeeded.
-        whole: Returns a context manager. Code inside it gets some time to finish when the bridge is
-            told to stop.
+        grace_period: Returns a context in which code gets some time to finish after a stop.
         writes: Runs the writes to Vault, and continues slow ones in the background. If it is given,
             any method may raise ``WriteStillRunning``.
     """
@@ -139,7 +138,7 @@ class LeaseManager:
         instance: str,
         read_swarm: Callable[[], SwarmView],
         fence: Callable[[], bool],
-        whole: Callable[[], AbstractContextManager[None]] = nullcontext,
+        grace_period: Callable[[], AbstractContextManager[None]] = nullcontext,
         writes: BackgroundWrites | None = None,
         values: IssuedCredentialValues | None = None,
         rechecks: PeriodicLoginChecks | None = None,
@@ -151,7 +150,7 @@ class LeaseManager:
         self._instance = instance
         self._read_swarm = read_swarm
         self._fence = fence
-        self._grace = whole
+        self._grace = grace_period
 
     @property
     def _vault(self) -> Vault:

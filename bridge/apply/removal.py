@@ -51,7 +51,7 @@ class SecretRemover:
     """Removes Docker secrets that nothing needs.
 
     Args:
-        look: Reads the whole swarm.
+        read_swarm: Reads the whole swarm.
         clock: Monotonic seconds.
     """
 

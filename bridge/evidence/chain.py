@@ -7,6 +7,7 @@ log pipeline may write the fields in any order.
 from __future__ import annotations
 
 import hashlib
+import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
@@ -49,23 +50,9 @@ def next_record(body: Record, head: AuditHead) -> dict[str, Any]:
 
     Characters that are not valid Unicode, which an operator's terminal may send, become ``?``.
     """
-    record = {**_replace_invalid_unicode(body), "seq": head.seq + 1, "previous": head.hash}
+    in_utf8 = json.dumps(body, ensure_ascii=False).encode("utf-8", "replace")
+    record = {**json.loads(in_utf8), "seq": head.seq + 1, "previous": head.hash}
     return {**record, "hash": hash_of(record)}
-
-
-def _replace_invalid_unicode(value: Any) -> Any:
-    match value:
-        case str():
-            return value.encode("utf-8", "replace").decode()
-        case Mapping():
-            return {
-                _replace_invalid_unicode(key): _replace_invalid_unicode(item)
-                for key, item in value.items()
-            }
-        case list():
-            return [_replace_invalid_unicode(item) for item in value]
-        case _:
-            return value
 
 
 def chain_head_after(record: Record, head: AuditHead) -> AuditHead:

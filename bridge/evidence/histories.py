@@ -7,6 +7,7 @@ from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from math import inf
 
 from bridge.evidence.chain import Record
 from bridge.evidence.overlap import overlaps_from_records, versions_in_use_after
@@ -432,12 +433,8 @@ def _has_version_older_than_records(rotations: Sequence[RecordedRotation]) -> bo
 
     A later one may lack the record of its creation too, if a crash has lost that.
     """
-    first = next((rotation for rotation in rotations if rotation.began is not None), None)
-    for rotation in rotations:
-        is_later = first is not None and rotation.version > first.version
-        if rotation.began is None and (rotation.adopted or not is_later):
-            return True
-    return False
+    first = next((rotation.version for rotation in rotations if rotation.began is not None), inf)
+    return any(r.began is None and (r.adopted or r.version <= first) for r in rotations)
 
 
 def _add_revocation_problems_to_rotations(

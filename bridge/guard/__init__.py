@@ -8,7 +8,7 @@ what the engine has, and writes a request of its own. It keeps no state and has 
     requests.py    the fields that are read from a body
     rules.py       the rules for Docker secrets, configs and services
     shown.py       the fields that an answer shows
-    writes.py      the description of an allowed write
+    write_log.py   the log of allowed writes
     engine.py      the connection to the engine
     refusals.py    the names of the rules
 

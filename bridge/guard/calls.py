@@ -30,7 +30,7 @@ from bridge.guard.rules import (
     rollout_records_to_check,
 )
 from bridge.guard.shown import Json, bridge_labels, filter_fields
-from bridge.guard.writes import (
+from bridge.guard.write_log import (
     AllowedWrite,
     WriteVerb,
     annotate_leader_lease_write,
@@ -67,7 +67,7 @@ def handle_request(
         quota: The count of the trees' secrets from earlier requests.
 
     Raises:
-        Refused: It breaks a rule, and has changed nothing.
+        GuardRefusal: It breaks a rule, and has changed nothing.
         EngineError: The engine gave an error, or no answer.
     """
     for right, handler in _HANDLERS.items():

@@ -99,7 +99,7 @@ class Loop:
         ttl: Duration of the leader's lease, in seconds.
         vault: An existing session, which outlives the loop.
         swarm: A connection to use instead of a new one.
-        pulse: The heartbeat that health checks read.
+        heartbeat: What health checks read.
         publish: Called with the report of each cycle of ``run``; must neither block nor raise.
         pending_evidence: Evidence for auditors that the previous loop could not write yet.
         last_swarm_read: The previous loop's latest read of the swarm.

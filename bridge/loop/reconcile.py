@@ -132,7 +132,7 @@ class Reconciler:
             instance=self._desired.instance,
             read_swarm=self.observer.swarm.recent_or_new_full_read,
             fence=wiring.lead.renew_before_irreversible_write,
-            whole=wiring.cancellation.with_grace_period,
+            grace_period=wiring.cancellation.with_grace_period,
             on_outcome=self._record_outcome,
             clock=clock.boot,
             writes=self._writes,

@@ -58,7 +58,7 @@ class Wiring:
         self.vault.is_urgent = True  # no cycle waits behind polls, or behind writes of the status
         self._owns_vault = vault is None
         self.swarm = swarm or Swarm(settings.docker, self.cycle_cancellation)
-        renewal = self.cancellation.with_condition(lambda: self.lease.lapsed, hasty=True)
+        renewal = self.cancellation.with_condition(lambda: self.lease.lapsed, abandons_writes=True)
         self._lease_connection = swarm or Swarm(settings.docker, renewal)
         self.lease = LeaderLease(
             self._lease_connection,

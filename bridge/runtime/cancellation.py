@@ -62,7 +62,7 @@ class Cancellation:
     Args:
         lost: Polled during a wait; returns whether to cancel although no stop was requested. Not
             called for a write in flight.
-        hasty: Whether a write in flight is abandoned like a read.
+        abandons_writes: Whether a write in flight is abandoned like a read.
 
     Attributes:
         progress: When the latest request returned, on this cancellation's clock.
@@ -73,18 +73,20 @@ class Cancellation:
         lost: Callable[[], bool] = lambda: False,
         clock: Callable[[], float] = boot_clock,
         *,
-        hasty: bool = False,
+        abandons_writes: bool = False,
     ) -> None:
         self._lost = lost
         self._clock = clock
-        self._hasty = hasty
+        self._abandons_writes = abandons_writes
         self._in_place = False
         self._state = _SharedCancellationState()
         self.progress = clock()
 
-    def with_condition(self, lost: Callable[[], bool], *, hasty: bool = False) -> Cancellation:
+    def with_condition(
+        self, lost: Callable[[], bool], *, abandons_writes: bool = False
+    ) -> Cancellation:
         """Return a cancellation that fires with this one, and also when ``lost`` is true."""
-        other = Cancellation(lost, self._clock, hasty=hasty)
+        other = Cancellation(lost, self._clock, abandons_writes=abandons_writes)
         other._state = self._state
         return other
 
@@ -174,7 +176,7 @@ class Cancellation:
         self.raise_if_cancelled()
         if self._in_place:
             return call()
-        write = write and not self._hasty
+        write = write and not self._abandons_writes
         with self._woken_by_cancel() as wakeup, self.grace() if write else contextlib.nullcontext():
             result = start_in_thread(call)
             result.add_done_callback(lambda _: wakeup.wake())

@@ -179,7 +179,7 @@ class Swarm:
         credentials. Sending one could lose them.
         """
         params = {"version": index}
-        self._send(rights.UPDATE_SERVICE, params, spec, whole=True, id=service_id)
+        self._send(rights.UPDATE_SERVICE, params, spec, verify_version=True, id=service_id)
 
     # --- events ----------------------------------------------------------------------------------
 
@@ -195,7 +195,7 @@ class Swarm:
 
     def _read(self, right: PermittedEngineCall, params: Json | None = None, **parts: str) -> Any:
         try:
-            return self._send(right, params, None, whole=False, **parts)
+            return self._send(right, params, None, verify_version=False, **parts)
         except AnswerLost as lost:
             raise SwarmUnreachable(lost.message, hint=lost.hint) from None
 
@@ -205,20 +205,22 @@ class Swarm:
         params: Json | None = None,
         body: Json | None = None,
         *,
-        whole: bool = False,
+        verify_version: bool = False,
         **parts: str,
     ) -> Any:
         """Send a request and wait for its answer, unless cancelled.
 
         Args:
-            whole: Whether the body replaces a whole object, so that an older API version would drop
-                fields.
+            verify_version: For a body that replaces a whole object; see ``Connection.request``.
         """
         connection, write = self._connection, right.method != "GET"
         self.silent_since = self.silent_since or boot_clock()
         try:
             answer = self._cancellation.run(
-                lambda: connection.request(right, parts, params, body, again=whole), write=write
+                lambda: connection.request(
+                    right, parts, params, body, verify_version=verify_version
+                ),
+                write=write,
             )
         except Cancelled:
             # The abandoned request still uses the old connection, so it cannot be shared.

@@ -126,14 +126,13 @@ class Connection:
         params: Json | None,
         body: Json | None,
         *,
-        again: bool = False,
+        verify_version: bool = False,
     ) -> Any:
         """Send a request and return the answer's JSON; None if the answer is empty.
 
         Args:
             parts: Values for the placeholders in the path.
-            again: Verify the API version first, since an older version would drop fields of this
-                request.
+            verify_version: Check the API version first, since an older one would drop fields.
 
         Raises:
             SwarmUnreachable: There is no usable engine; the request was not sent.
@@ -142,10 +141,13 @@ class Connection:
             SwarmError: The engine refused the request.
         """
         path = right.path_with(parts)
-        again = again and boot_clock() > self._version_confirmed_at + API_VERSION_TRUSTED_SECONDS
-        answer = self._send(right.method, path, params, body, again=again)
+        verify_version = (
+            verify_version
+            and boot_clock() > self._version_confirmed_at + API_VERSION_TRUSTED_SECONDS
+        )
+        answer = self._send(right.method, path, params, body, verify_version=verify_version)
         if _VERSION_MISMATCH.search(_error_message(answer)):  # refused, so it is safe to repeat
-            answer = self._send(right.method, path, params, body, again=True)
+            answer = self._send(right.method, path, params, body, verify_version=True)
         if message := _error_message(answer):
             self._raise_if_denied(right, answer)
             if "Api-Version" not in answer.headers and "json" not in answer.headers.get(
@@ -169,7 +171,7 @@ class Connection:
             NotGranted: The bridge does not have this right.
             SwarmUnreachable: The stream broke off, or could not be opened.
         """
-        session = self._session_with_known_api_version(again=True)
+        session = self._session_with_known_api_version(verify_version=True)
         try:
             answer = session.get(
                 self._url(right.path_with({})),
@@ -193,9 +195,15 @@ class Connection:
             raise self._transport_error(error) from None
 
     def _send(
-        self, method: str, path: str, params: Json | None, body: Json | None, *, again: bool
+        self,
+        method: str,
+        path: str,
+        params: Json | None,
+        body: Json | None,
+        *,
+        verify_version: bool,
     ) -> requests.Response:
-        session = self._session_with_known_api_version(again=again)
+        session = self._session_with_known_api_version(verify_version=verify_version)
         try:
             answer = _send_and_count(
                 session,
@@ -220,13 +228,13 @@ class Connection:
 
     # --- API version -----------------------------------------------------------------------------
 
-    def _session_with_known_api_version(self, *, again: bool) -> requests.Session:
+    def _session_with_known_api_version(self, *, verify_version: bool) -> requests.Session:
         """Return a session with a known API version."""
         try:
             if self._session is None:
                 self._session, self._base = _new_session_and_base_url(self._settings)
             session = self._session
-            if again or not self._version:
+            if verify_version or not self._version:
                 self._version = ""
                 answer = _send_and_count(session, "GET", f"{self._base}{VERSION.path}")
                 self._raise_if_denied(VERSION, answer)

@@ -169,7 +169,7 @@ def test_stop_reaches_derived_cancellations(cancellation: Cancellation) -> None:
 
 def test_hasty_cancellation_does_not_wait_for_a_write(cancellation: Cancellation) -> None:
     """A heartbeat that takes effect late does no harm."""
-    hasty = cancellation.with_condition(lambda: False, hasty=True)
+    hasty = cancellation.with_condition(lambda: False, abandons_writes=True)
     with _hanging() as (call, begun):
         _cancel_when(begun, cancellation)
         with pytest.raises(Cancelled):
