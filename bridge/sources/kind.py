@@ -15,21 +15,23 @@ configuration's schema, polling, ``policy``, ``check`` and the decisions ask the
 
 Besides the abstract methods, a kind implements those of its category:
 
-1. *Versioned* (Vault keeps versions). The source: ``current`` and ``inferred``,
-   which commands without access to Vault use. The kind: ``look``, which returns the versions of a
-   path (``KvDocument``), and ``read_version``.
+1. *Versioned* (Vault keeps versions). The source: ``current`` and ``inferred``, which commands
+   without access to Vault use. The kind: ``read_metadata``, which returns the versions of a path
+   (``KvDocument``), and ``read_version``.
 2. *Leased*, with leases. The source: ``leased``, ``role_name``, ``lease_prefix``. The kind:
-   ``look``, which returns the lease durations of a role (``RoleDocument``). ``LeasingKind`` has the
-   rest: ``prepare``, and ``custody_rules``, by which ``policy`` and ``check`` know of leases.
+   ``read_metadata``, which returns the lease durations of a role (``RoleDocument``).
+   ``LeasingKind`` has the rest: ``prepare``, and ``custody_rules``, by which ``policy`` and
+   ``check`` know of leases.
 3. *Leased*, until a rotation. The source: ``leased``, ``has_lease``, ``holds_role``, ``state_of``,
-   ``next_role``, ``inferred``. The kind: ``look``, which returns when roles were last rotated
-   (``StaticDocument``), ``prepare``, and ``rotation``.
-4. *Leased*, until its expiry. The source: ``leased``, ``has_lease``, ``ending``, ``revokes``,
-   ``role_name``, ``state_of``. The kind: ``look``, which returns the issuer (``IssuerDocument``),
-   ``prepare``, which gives ``certificate_labels``, ``is_revoked`` and ``revoke``.
+   ``next_role``, ``inferred``. The kind: ``read_metadata``, which returns when roles were last
+   rotated (``StaticDocument``), ``prepare``, and ``rotation``.
+4. *Leased*, until its expiry. The source: ``leased``, ``has_lease``, ``has_fixed_expiry``,
+   ``revokes``, ``role_name``, ``state_of``. The kind: ``read_metadata``, which returns the issuer
+   (``IssuerDocument``), ``prepare``, which gives ``certificate_labels``, ``is_revoked`` and
+   ``revoke``.
 
 If the engine can return many documents with one request, a kind may also implement ``folder``,
-``look_together`` and ``folder_rules``.
+``read_metadata_together`` and ``folder_rules``.
 
 Of a generation's labels, only those of ``Leased`` are read back.
 """
