@@ -17,7 +17,7 @@ RAW_IN_DECIDE = RAW | {"blocks", "records", "record", "record_if_no_task_ran_and
 READERS = {
     "credentials/usable.py",
     "rollout/admitting/gates.py",
-    "rollout/admitting/rules.py",
+    "rollout/admitting/admission.py",
     "rollout/reporting/conditions.py",
     "rollout/judging/records.py",
     "rollout/judging/reverted.py",

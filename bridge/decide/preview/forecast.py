@@ -14,7 +14,7 @@ from dataclasses import replace
 from bridge.decide.cycle import decide
 from bridge.decide.decision import actions_in, service_updates_in
 from bridge.decide.preview.duration import estimated_seconds_for_all_rollouts
-from bridge.decide.rollout.admitting.waves import waves_for
+from bridge.decide.rollout.binding.bindings import waves_for
 from bridge.model.configuration.desired import AskedBy, Desired, wave_index_of
 from bridge.model.cycle.actions import (
     Action,

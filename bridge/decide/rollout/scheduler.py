@@ -18,7 +18,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
-from bridge.decide.rollout.admitting.waves import waves_for
+from bridge.decide.rollout.binding.bindings import waves_for
 from bridge.decide.rollout.judging.records import label_writes_before_update
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.jobs import update_to_start_forced_job

@@ -13,13 +13,14 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 
-from bridge.decide.rollout.admitting.waves import have_opposite_waves
-from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.context import Context
+from bridge.decide.rollout.binding.bindings import Binding, waves_for
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.pairs import files_of_service, holds_to_keep_pairs, split_pairs
 from bridge.decide.versions.writes import write_of, writes_between
 from bridge.model.advice.step import Shell, Step
+from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
 from bridge.model.stored.marks import FAILURE_CAUSES
@@ -138,7 +139,7 @@ def _hold_new_versions(rollout: ServiceRollout) -> Iterator[Hold]:
         if is_exempt_from(Gate.BAKE, binding):
             continue  # a change too urgent to wait for a bake does not wait here either
         for name in sorted(_tied_to({binding.name}, ties) - ready):
-            if not have_opposite_waves(binding, rollout.bindings[name], rollout.context):
+            if not _have_opposite_waves(binding, rollout.bindings[name], rollout.context):
                 yield _hold_for_other_secret(rollout, binding, name, "its new version is set aside")
 
 
@@ -173,3 +174,19 @@ def _hold_for_other_secret(
     status = Shell(("vault-bridge", "status", name), only_shows=True)
     steps = (Step(f"see what holds {name}", status),)
     return binding.make_hold(Reason.WAITING_FOR_TURN, f"{message}: {why}", steps=steps)
+
+
+def _have_opposite_waves(one: Binding, other: Binding, context: Context) -> bool:
+    """Return whether some service gets ``one`` after this service, and ``other`` before it.
+
+    If each of the two secrets waited for the other, neither service would ever be updated.
+    """
+    first, second = (waves_for(b.target.secret, context.desired) for b in (one, other))
+    if first == second or one.current is None:
+        return False
+    name = one.service.name
+    return any(
+        wave_index_of(service.name, first) > wave_index_of(name, first)
+        and wave_index_of(service.name, second) < wave_index_of(name, second)
+        for service in context.swarm.services_by_secret.get(one.current.id, ())
+    )

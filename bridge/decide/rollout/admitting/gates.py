@@ -167,7 +167,7 @@ def _hold_if_lease_unconfirmed(_: ServiceRollout, binding: Binding) -> Hold | No
     """Hold the change to a new credential until that credential is known to be valid."""
     hold = binding.target.unproven.get(binding.wanted.id) if binding.wanted else None
     if hold is None or binding.is_rollback:
-        return None  # ``rules.py`` checks a rollback, which may restore several credentials
+        return None  # ``admission.py`` checks a rollback, which may restore several credentials
     if hold.reason in VAULT_UNAVAILABLE and is_exempt_from(Gate.VAULT_DOWN, binding):
         return None
     return replace(hold, service=binding.service.name)

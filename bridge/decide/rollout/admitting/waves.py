@@ -18,7 +18,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from bridge.decide.context import Context
-from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.binding.bindings import Binding, waves_for
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import RolloutOutlook, ServiceRollout, outlook_of
 from bridge.decide.rollout.situations.harmful_restart import is_restart_held
@@ -28,7 +28,7 @@ from bridge.decide.services.trials import (
     can_be_proved_only_via_alias,
     do_deploys_keep_tasks_from_starting,
 )
-from bridge.model.configuration.desired import Desired, DesiredSecret, Waves, wave_index_of
+from bridge.model.configuration.desired import Waves, wave_index_of
 from bridge.model.cycle.actions import service_id_in_backoff_key
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.findings import top_ranked
@@ -47,27 +47,6 @@ class _PendingWave(NamedTuple):
     wave: int
     waits: bool
     why: str
-
-
-def waves_for(secret: DesiredSecret, desired: Desired) -> Waves:
-    """Return the waves in which a secret's services get a version."""
-    return desired.rollout.waves if secret.waves is None else secret.waves
-
-
-def have_opposite_waves(one: Binding, other: Binding, context: Context) -> bool:
-    """Return whether some service gets ``one`` after this service, and ``other`` before it.
-
-    If each of the two secrets waited for the other, neither service would ever be updated.
-    """
-    first, second = (waves_for(b.target.secret, context.desired) for b in (one, other))
-    if first == second or one.current is None:
-        return False
-    name = one.service.name
-    return any(
-        wave_index_of(service.name, first) > wave_index_of(name, first)
-        and wave_index_of(service.name, second) < wave_index_of(name, second)
-        for service in context.swarm.services_by_secret.get(one.current.id, ())
-    )
 
 
 def hold_later_waves(

@@ -32,7 +32,7 @@ from bridge.model.advice.step import (
     Steps,
 )
 from bridge.model.advice.table import USUAL_STEPS
-from bridge.model.configuration.desired import FileFields
+from bridge.model.configuration.desired import Desired, DesiredSecret, FileFields, Waves
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias
@@ -755,3 +755,8 @@ def hold_conflicting_files(bindings: Mapping[str, Binding], swarm: SwarmView) ->
         else:
             references = after
     return held
+
+
+def waves_for(secret: DesiredSecret, desired: Desired) -> Waves:
+    """Return the waves in which a secret's services get a version."""
+    return desired.rollout.waves if secret.waves is None else secret.waves
