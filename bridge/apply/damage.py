@@ -122,10 +122,14 @@ def _damage_to_certificates(
     found = version.certificate_flaws(now)
     former_fields = read_kv_fields(in_use, read) if in_use else None
     if in_use is None or former_fields is None:
-        return Damage(flaws=found, is_warned_of=bool(found) and not is_approved)
+        # Without its fields, the labels of the version in use may still show that it has passed.
+        has_passed = in_use is not None and bool(in_use.keys) and in_use.flaws is None
+        is_warned_of = bool(found) and not is_approved
+        return Damage(flaws=found, held=found if has_passed else (), is_warned_of=is_warned_of)
 
     if former := _rendered_as_in_use(version, in_use, former_fields):
         held = _not_in_former_files(found, former.certificate_flaws(now))
+        held = held or _newly_embedded(version.files, former.files)
     else:
         # Its files are unknown, since its template was another. Its fields and its label remain.
         known = _signs_in_fields(former_fields, now)
@@ -134,6 +138,17 @@ def _damage_to_certificates(
     # A program that has been reading reformatted PEM gives no cause for a warning.
     is_serious = any(flaw.sign != DamageSign.REFORMATTED for flaw in found)
     return Damage(flaws=found, held=held, is_warned_of=is_serious and not was_approved)
+
+
+def _newly_embedded(files: FileContents, former: FileContents) -> list[Flaw]:
+    """Return a flaw for each PEM file whose first block is now inside other text, as in quotes."""
+    flaws = []
+    for file, data in files.items():
+        before, block, _ = data.reveal().partition(b"-----BEGIN ")
+        was_pem_file = file in former and former[file].reveal().startswith(b"-----BEGIN ")
+        if was_pem_file and block and before and not before.endswith(b"\n"):
+            flaws.append(Flaw(sign=DamageSign.SHARED_LINE, file=file))
+    return flaws
 
 
 def _broken_pairs(version: RenderedVersion, in_use: SecretVersion | None) -> list[Flaw]:

@@ -17,12 +17,12 @@ from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding, waves_for
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.versions.pairs import files_of_service, holds_to_keep_pairs, split_pairs
-from bridge.decide.versions.writes import write_of, writes_between
+from bridge.decide.versions.pairs import Files, files_of_service, holds_to_keep_pairs, split_pairs
+from bridge.decide.versions.writes import unmirrored_writes, writes_between
 from bridge.model.advice.step import Shell, Step
 from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.conditions import Hold
-from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
+from bridge.model.reasons import Reason
 from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.stored.secret_version import SecretVersion
 
@@ -71,10 +71,7 @@ def _ties_of_due_versions(rollout: ServiceRollout) -> _Ties:
         if not binding.swap and newest.is_quarantined_for(rollout.service.id, *FAILURE_CAUSES):
             due = newest
         ties[name] = set() if due == binding.current else _ties_of(rollout, due)
-        if target.hold and target.hold.reason in (Reason.CONTENT_DAMAGED, *VAULT_UNAVAILABLE):
-            # The next write may have changed it, though that is not mirrored.
-            source, path_created, number = write_of(newest)
-            ties[name].add((source, path_created, number + 1))
+        ties[name].update(unmirrored_writes(target))
     return ties
 
 
@@ -114,9 +111,9 @@ def without_turns_within_units(rollout: ServiceRollout, holds: Iterable[Hold]) -
 def hold_incomplete_units(rollout: ServiceRollout) -> None:
     """Hold each ready change that would break a pair (I18), or go without the rest of its unit."""
     bindings, swarm = rollout.bindings, rollout.context.swarm
-    if any(binding.current and binding.current.keys for binding in rollout.ready):
+    if any(version.keys for binding in rollout.ready for version in binding.target.all_versions):
         pair_holds = holds_to_keep_pairs(
-            files_of_service(rollout.service, swarm),
+            {**files_of_service(rollout.service, swarm), **_good_files_that_it_lacks(rollout)},
             {binding.name: binding.wanted for binding in rollout.ready},
             upcoming={name: binding.wanted for name, binding in bindings.items() if binding.swap},
             targets={name: binding.target for name, binding in bindings.items()},
@@ -130,6 +127,13 @@ def hold_incomplete_units(rollout: ServiceRollout) -> None:
     if holds := [*_hold_new_versions(rollout), *_hold_rollbacks(rollout)]:
         rollout.defer_changes(holds)
         hold_incomplete_units(rollout)  # an urgent change may be left as half of a pair
+
+
+def _good_files_that_it_lacks(rollout: ServiceRollout) -> Files:
+    """Return the last good version of each file that is added: a new one must fit as that did."""
+    added = (b.target for b in rollout.bindings.values() if b.swap and not b.files.references)
+    good = (next((v for v in each.versions if v.is_rollout_complete), None) for each in added)
+    return {(v.secret, file): v for v in filter(None, good) for file in v.files}
 
 
 def _hold_new_versions(rollout: ServiceRollout) -> Iterator[Hold]:

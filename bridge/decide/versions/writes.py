@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from bridge.decide.versions.target import SecretTarget
+from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
 from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
@@ -42,6 +44,22 @@ def writes_between(
         if each.since and each.identity.path_created == path_created:
             numbers -= set(range(each.since.version + 1, each.identity.version + 1))
     return {(source, path_created, number) for number in numbers}
+
+
+def unmirrored_writes(target: SecretTarget) -> set[Write]:
+    """Return the writes that may have changed a mirrored secret, but were refused or are unread.
+
+    A field may stay missing or empty for good, and no approval lifts that. So only the first such
+    write counts, or no other field of the path could be rotated again (I8).
+    """
+    hold = target.hold
+    if hold is None or hold.waits or not (target.current or hold.reason in VAULT_UNAVAILABLE):
+        return set()
+    source, path_created, number = write_of(target.versions[0])
+    last = number + 1
+    if target.current and hold.reason == Reason.CONTENT_DAMAGED:
+        last = target.current.version
+    return {(source, path_created, each) for each in range(number + 1, last + 1)}
 
 
 def secrets_written_with(target: SecretVersion, swarm: SwarmView) -> list[str]:

@@ -69,11 +69,21 @@ def test_a_pause_of_one_holds_the_other_but_no_field_of_another_write():
     assert [spec for spec in bench.specs if spec != [*OLD, "t1"]] == [[*OLD, "t2"], [*NEW, "t2"]]
 
 
-def test_a_field_waits_for_one_that_is_refused_as_damaged():
+@pytest.mark.parametrize(
+    "writes",
+    [
+        [{"user": "u2", "pw": ""}],
+        [{"user": "u2", "pasword": "p2"}],
+        [{"user": "u1", "pw": " "}, {"user": "u2", "pw": "  "}],
+    ],
+    ids=["empty", "missing", "damaged twice"],
+)
+def test_a_field_waits_for_one_that_is_refused(writes):
     bench = Login()
-    bench.rotate("db", user="u2", pw=" ")
-    assert bench.reasons("pw") == {Reason.CONTENT_DAMAGED}
-    assert bench.condition("user").state == State.HELD
+    for fields in writes:
+        bench.vault.put("db", fields)
+        bench.settle()
+    assert {bench.condition(name).state for name in ("user", "pw")} == {State.HELD}
     bench.rotate("db", pw="p2")
     assert bench.specs == [OLD, NEW]
 

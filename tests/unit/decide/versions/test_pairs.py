@@ -299,3 +299,26 @@ def test_so_it_does_while_another_service_has_yet_to_try_one_half():
     proxy.configure_rollout(waves=(("api",), ("late",)))
     proxy.renew(**pair(NEW))
     assert_renewed(proxy, pair(NEW))
+
+
+def test_files_that_a_deploy_has_dropped_come_back_as_a_pair():
+    proxy = Proxy(**pair(OLD))
+    proxy.renew(crt=NEW.cert)
+    proxy.swarm.edit(
+        proxy.api, lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Secrets=[])
+    )
+    proxy.settle()
+    assert proxy.files() == pair(OLD)
+
+
+@pytest.mark.parametrize(
+    "crt", [json.dumps(NEW.cert), f'"{NEW.cert}"', NEW.cert.replace("\n", " ")]
+)
+def test_a_certificate_that_no_pem_reader_takes_does_not_replace_the_pair(crt):
+    proxy = Proxy(**pair(OLD))
+    proxy.write(crt=crt, key=NEW.key)
+    if "\n" not in crt and '"' not in crt:
+        del proxy.vault.documents["crt"]["versions"]["1"]  # as with max_versions=1
+    proxy.settle()
+    assert proxy.history == [pair(OLD)]
+    assert shown(proxy, "crt") == HELD
