@@ -45,6 +45,8 @@ class ServiceRollout:
             reverted; they get no update in this cycle. Written within ``assess_service``.
         cut_short: Whether a deploy has just undone the rollout, and changed nothing else. Written
             by ``judge_reverted_rollouts``, within ``assess_service``.
+        abandons_update: Whether the update in flight is rolled back without a verdict, because no
+            task has come up and a newer version waits. Written by ``admit_changes``.
         frees_alias: Whether the update takes the service off an alias, in the same cycle as all
             other services, so that the alias can be switched. Written by
             ``coordinate_alias_switch``.
@@ -81,6 +83,7 @@ class ServiceRollout:
     updating: bool = False
     reverted: set[str] = field(default_factory=set)
     cut_short: bool = False
+    abandons_update: bool = False
     frees_alias: bool = False
     ready: list[Binding] = field(default_factory=list)
     latest_block: tuple[SecretVersion, BlockedRollout] | None = None

@@ -28,8 +28,10 @@ from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.judging.records import latest_blocked_rollout
 from bridge.decide.rollout.judging.verdict import crashed_before_update
 from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.situations.availability import task_start_deadline
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.units import hold_incomplete_units, without_turns_within_units
+from bridge.decide.services.observed import short_bake_of
 from bridge.model.configuration.window import next_window_opening
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
@@ -40,6 +42,9 @@ from bridge.model.swarm.task_history import RECOVERY_PERIOD
 
 # seconds that an update waits for a new credential that could share it
 MAX_WAIT_FOR_NEW_VERSION = 60.0
+
+# seconds that a newer version waits for a first task on the one in flight
+MAX_WAIT_FOR_FIRST_TASK = 30.0
 
 _OTHER_SECRET_FIRST_MESSAGE = "waits until the service has tried another secret's version"  # noqa: S105 a message, not a value
 
@@ -142,7 +147,7 @@ def _hold_until_spec_has_run(rollout: ServiceRollout) -> Iterator[Hold]:
 
     Say that `api` works on `db_v1`, and the typo `db_v2` has cost it one task. If the typo `db_v3`
     replaced that, Swarm could stop a further task, and would roll back to `db_v2`. So `db_v3` waits
-    until `db_v2` has run, or has failed and `api` has its tasks on `db_v1` again.
+    until `db_v2` has run, or until `api` has its tasks on `db_v1` again.
     """
     if any(change.record.repairs for change in rollout.status.changes):
         return  # the spec of its old tasks is broken, and no place to return to
@@ -151,22 +156,38 @@ def _hold_until_spec_has_run(rollout: ServiceRollout) -> Iterator[Hold]:
 
 
 def _would_update_risk_working_tasks(rollout: ServiceRollout) -> bool:
-    """Return whether the service works, but its present spec has yet to show that it does."""
-    status, health, observed = rollout.status, rollout.health, rollout.observed
+    """Return whether the service works, but its spec has yet to run or a task is being replaced."""
+    status, health = rollout.status, rollout.health
     if not health.running or crashed_before_update(rollout, status.changes):
         return False
-    if status.only_rolls_back:
-        # If a task fails here too, the former value may be revoked, and only a new one helps.
-        return status.in_flight and status.lacks_tasks and not health.has_failing_slot
-    has_old_task = any(not observed.progress.wanted <= task.secret_ids for task in health.running)
-    if not has_old_task or _may_fail_regardless_of_rollout(rollout):
+    if _has_spec_yet_to_run(rollout):
+        return True
+    starts = [task.created for task in rollout.observed.tasks if task.is_starting]
+    is_short = status.in_flight and len(health.running) < rollout.service.desired_tasks
+    if not (starts and is_short) or health.has_failing_slot:
         return False
-    swarm = rollout.context.swarm
+    # A task that fails or is late may have a revoked value, and then only a new one helps.
+    due = task_start_deadline(rollout, max(starts))
+    rollout.wake.append(due)
+    return rollout.context.now < due
+
+
+def _has_spec_yet_to_run(rollout: ServiceRollout) -> bool:
+    """Return whether old tasks run, and no new one has stayed up for ``monitor``.
+
+    The hold makes a service fall back to its rollback if its version has failed, or is abandoned.
+    """
+    status, watch = rollout.status, rollout.observed.watch
+    has_old_task = any(not watch.wanted <= task.secret_ids for task in rollout.health.running)
+    if status.only_rolls_back or not has_old_task or _may_fail_regardless_of_rollout(rollout):
+        return False
     if rollout.verdict_pending or any(
-        rollback_if_newer_version_is_held(binding, swarm) for binding in rollout.ready
+        rollback_if_newer_version_is_held(b, rollout.context.swarm) for b in rollout.ready
     ):
-        return True  # the hold makes it fall back to its rollback
-    has_run_at = min(observed.watch.up_since.values(), default=inf) + rollout.service.monitor
+        return True
+    # A health check may take minutes to fail, and a corrected value must not wait for that.
+    rollout.abandons_update = not watch.up_since and watch.idle >= MAX_WAIT_FOR_FIRST_TASK
+    has_run_at = min(watch.up_since.values(), default=inf) + rollout.service.monitor
     if has_run_at < inf:
         rollout.wake.append(has_run_at)
     return status.in_flight and rollout.context.now < has_run_at
@@ -242,7 +263,12 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     # An alias is switched early so that a proof is no longer interrupted. Another change would
     # restart the tasks twice more.
     is_on_alias = any(rollout.bindings[change.secret].on_alias for change in status.changes)
-    needs_proof = is_try or is_on_alias
+    # Neither waits for the rest of a long bake.
+    settings, up_for = rollout.context.rollout, rollout.context.now - rollout.observed.watch.since
+    is_proved = (
+        short_bake_of(settings) < settings.bake and up_for >= rollout.service.may_be_unhealthy_after
+    )
+    needs_proof = (is_try or is_on_alias) and not is_proved
     has_baked = rollout.baked or (rollout.observed.is_past_short_bake and not needs_proof)
     baking = status.baked_at is not None and not has_baked
     return status.in_flight or baking or rollout.verdict_pending

@@ -22,6 +22,7 @@ from bridge.decide.rollout.binding.rollback import (
     awaits_verdict_on_suspect,
     no_rollback_target_message,
     rollback_target,
+    rollback_to_baseline,
     steps_without_rollback_target,
 )
 from bridge.decide.services.files import ServiceFiles, file_conflict_hold, service_files_of
@@ -646,24 +647,25 @@ def _binding_for_rollback(
     return replace(binding, swap=replace(swap, from_name=current.docker_name, restore=restore))
 
 
-def rollback_if_newer_version_is_held(binding: Binding, swarm: SwarmView) -> Binding | None:
+def rollback_if_newer_version_is_held(
+    binding: Binding, swarm: SwarmView, *, abandons: bool = False
+) -> Binding | None:
     """Return the rollback for a failed service whose update to a newer version is held.
 
     The newer version would have made a rollback needless, but the service must not stay on the
     failed version while it waits. Return None if the service has not failed on its present version,
-    or has no rollback target.
+    or has no rollback target. With ``abandons``, an open rollout is undone without a failure.
     """
     service, target, current = binding.service, binding.target, binding.current
-    if (
-        binding.is_rollback
-        or current is None
-        or not current.is_quarantined_for(service.id, *FAILURE_CAUSES)
-    ):
+    if binding.is_rollback or current is None:
         return None
-    newer = {version.id for version in target.versions if current.order < version.order}
-    rollback = rollback_target(
-        service, replace(target, retired_ids=target.retired_ids | newer), current, swarm
-    )
+    rollback = None
+    if current.is_quarantined_for(service.id, *FAILURE_CAUSES):
+        newer = {version.id for version in target.versions if current.order < version.order}
+        without_newer = replace(target, retired_ids=target.retired_ids | newer)
+        rollback = rollback_target(service, without_newer, current, swarm)
+    elif abandons:
+        rollback = rollback_to_baseline(service, target, current, swarm)
     if rollback is None:
         return None
     files = ServiceFiles(

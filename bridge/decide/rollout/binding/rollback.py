@@ -290,6 +290,17 @@ def rollback_target(
     return _rollback_from_blocked_or_quarantined_version(case, block, mark)
 
 
+def rollback_to_baseline(
+    service: Service, target: SecretTarget, current: SecretVersion, swarm: SwarmView
+) -> Rollback | None:
+    """Return the rollback that undoes an open rollout without a verdict, if there is a way back."""
+    case = _RollbackInput(service, target, current, swarm, current.open_rollout_record(service.id))
+    why = "no task has come up on it yet, and a newer version is waiting"
+    return _rollback_from_first_matching_rule(
+        [_baseline_version], _without_withheld_versions(case), why
+    )
+
+
 def _rollback_from_blocked_or_quarantined_version(
     case: _RollbackInput, block: BlockedRollout | None, mark: Quarantine | None
 ) -> Rollback | None:

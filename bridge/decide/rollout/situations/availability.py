@@ -96,7 +96,7 @@ def _deadline_of_start_after_recovery(rollout: ServiceRollout, down_since: float
     up_at = max((ServiceUpBeforeUpdate.read(text).at for _, text in labels), default=down_since)
     if up_at <= down_since or up_at < rollout.health.last_failure_at or not rollout.is_in_progress:
         return None
-    due = _task_start_deadline(rollout, up_at)
+    due = task_start_deadline(rollout, up_at)
     return due if rollout.context.now < due else None
 
 
@@ -111,7 +111,7 @@ def _versions_with_label(rollout: ServiceRollout, prefix: str) -> _Labels:
     ]
 
 
-def _task_start_deadline(rollout: ServiceRollout, since: float) -> float:
+def task_start_deadline(rollout: ServiceRollout, since: float) -> float:
     """Return when a service that has been starting since ``since`` should have a running task."""
     service = rollout.service
     updates = [
@@ -158,7 +158,7 @@ def _current_period_without_task(
             return gap
         return None
     gap = gap or _new_period_without_task(rollout)
-    due = _task_start_deadline(rollout, gap.since)
+    due = task_start_deadline(rollout, gap.since)
     if gap.is_down or rollout.health.is_down or now >= due:
         return PeriodWithoutTask(gap.since, is_down=True)
     rollout.wake += (gap.since + _MIN_GAP_TO_RECORD, due)
@@ -287,7 +287,7 @@ def _is_down_since_update(
 ) -> bool:
     if down_since is None:
         return False
-    if rollout.context.now >= _task_start_deadline(rollout, updated_at):
+    if rollout.context.now >= task_start_deadline(rollout, updated_at):
         return True
     # The start gets its time if the service had only just come back, or has lost an old task.
     failures = rollout.health.failures

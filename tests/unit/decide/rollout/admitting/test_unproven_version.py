@@ -338,7 +338,7 @@ def sent_beside_a_working_task(db, spec, state, seconds=0, **service):
     """Return the updates while one task works on db_v1, and another is new on ``spec``."""
     service = service_of("api", spec, "key_v1", desired_tasks=2, monitor=5.0, **service)
     old = task_of(service, "db_v1", "key_v1")
-    new = task_of(service, spec, "key_v1", number=2, state=state, slot=2, state_at=NOW)
+    new = task_of(service, spec, "key_v1", number=2, state=state, slot=2, created=NOW, state_at=NOW)
     if state == "failed":
         new = replace(new, error="task: non-zero exit (3)", exit_code=3)
     paths = {PATH: document(3), KEY: document(1)}
@@ -348,7 +348,12 @@ def sent_beside_a_working_task(db, spec, state, seconds=0, **service):
 
 @pytest.mark.parametrize(
     ("state", "seconds", "expected"),
-    [("starting", 9, []), ("running", 1, []), ("running", 9, [["db_v3"]])],
+    [
+        ("starting", 9, []),
+        ("starting", 31, [["db_v1"]]),
+        ("running", 1, []),
+        ("running", 9, [["db_v3"]]),
+    ],
 )
 def test_a_working_service_leaves_only_a_spec_whose_task_has_run(state, seconds, expected):
     db = versions("db", GOOD, rolled("db_v1"), {})
