@@ -154,10 +154,13 @@ def test_nor_does_it_with_a_write_of_its_own():
     assert pairs_in_specs(bench) == [{OLD.cert, OLD.key}]
 
 
-def test_a_damaged_ca_does_not_hold_the_pair_beside_it():
+def test_a_damaged_ca_holds_the_pair_of_the_same_write_until_it_is_corrected():
     bench = as_two_secrets()
     bench.rotate("tls", cert=NEW.cert, key=NEW.key, ca=ISSUER.cert[:300])
-    assert [shown(bench, name) for name in ("cert", "key", "ca")] == [SOUND, SOUND, HELD]
+    assert shown(bench, "ca") == HELD
+    assert pairs_in_specs(bench) == [{OLD.cert, OLD.key}]
+    bench.rotate("tls", ca=ISSUER.cert)
+    assert [shown(bench, name) for name in ("cert", "key", "ca")] == [SOUND] * 3
 
 
 def test_halves_whose_spelling_was_approved_rotate_freely():
