@@ -336,7 +336,9 @@ def test_rollback_waits_only_for_a_new_version_of_its_own_secret() -> None:
 
 def sent_beside_a_working_task(db, spec, state, seconds=0, **service):
     """Return the updates while one task works on db_v1, and another is new on ``spec``."""
-    service = service_of("api", spec, "key_v1", desired_tasks=2, monitor=5.0, **service)
+    service = service_of(
+        "api", spec, "key_v1", desired_tasks=2, monitor=5.0, written=NOW, **service
+    )
     old = task_of(service, "db_v1", "key_v1")
     new = task_of(service, spec, "key_v1", number=2, state=state, slot=2, created=NOW, state_at=NOW)
     if state == "failed":
