@@ -25,6 +25,7 @@ READERS = {
     "rollout/binding/rollback.py",
     "rollout/assessing/status.py",
     "rollout/judging/verdict.py",
+    "rollout/units.py",
     "versions/operators.py",
 }
 

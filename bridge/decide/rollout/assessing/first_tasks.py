@@ -81,8 +81,8 @@ def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> boo
     if rollout.bindings[version.secret].target.good_version_before(version, service.id):
         return True
     # A service that was taken over while it was at 0 can return to its hand-made secret.
-    record = version.open_rollout_record(service.id)
-    former_ids = record.baseline_ids if record else ()
+    changes = (change for change in rollout.status.changes if change.version == version)
+    former_ids = (secret_id for change in changes for secret_id in change.baseline_ids)
     return any(swarm.exists(each) and each not in swarm.version_by_id for each in former_ids)
 
 

@@ -28,7 +28,7 @@ from bridge.decide.services.unstarted import StartObstacle
 from bridge.decide.services.workers import longest_run_seconds, usual_run_seconds
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate
-from bridge.model.cycle.rollout import SecretChange
+from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import (
     BlockedRollout,
@@ -505,6 +505,14 @@ def hash_of_task_start_conditions(rollout: ServiceRollout) -> str:
     )  # a restart may unblock it too
     text = " ".join((rollout.context.swarm.nodes, template_hash, service.setup, *files))
     return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def was_file_field_update_reverted(version: SecretVersion, service: Service) -> bool:
+    """Return whether an update that changed only file fields was rolled back."""
+    record = version.open_rollout_record(service.id)
+    if record is None or record.baseline_ids != {version.id}:
+        return False
+    return service.update in ROLLED_BACK and service.update_started != record.started
 
 
 def last_rollout_event_at(service: Service, versions: Iterable[SecretVersion]) -> float | None:

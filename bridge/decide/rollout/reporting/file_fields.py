@@ -12,11 +12,11 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain
+from bridge.decide.rollout.judging.records import was_file_field_update_reverted
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import NoteState
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import FIELDS
 from bridge.model.swarm.view import SwarmView
@@ -42,10 +42,7 @@ def pending_requests_to_apply_file_fields(
 def _why_file_field_request_is_refused(target: SecretTarget, swarm: SwarmView) -> str:
     for version in target.versions:
         for service in swarm.services_by_secret.get(version.id, ()):
-            record = version.open_rollout_record(service.id)
-            if record is None or record.baseline_ids != {version.id}:
-                continue  # no update has changed only its file fields
-            if service.update in ROLLED_BACK and service.update_started != record.started:
+            if was_file_field_update_reverted(version, service):
                 return f"the update of {service.name} was rolled back ({service.update_message})"
     return ""
 

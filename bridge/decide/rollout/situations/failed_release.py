@@ -97,8 +97,9 @@ def _may_release_fail_because_of_secret(
         return True  # the release may need a secret that the service has yet to get
     if any(version.id in task.secret_ids for task in release.former):
         return False
-    if record := version.open_rollout_record(rollout.service.id):
-        return not record.unhealthy  # else the release has failed without that version too
+    for change in rollout.status.changes:
+        if change.version == version:
+            return not change.was_unhealthy  # else the release has failed without that version too
     return not version.is_rollout_complete
 
 
