@@ -30,8 +30,8 @@ from bridge.guard.rules import (
     rollout_records_to_check,
 )
 from bridge.guard.shown import Json, bridge_labels, filter_fields
-from bridge.guard.write_log import AllowedWrite
-from bridge.guard.writes import (
+from bridge.guard.write_log import (
+    AllowedWrite,
     WriteVerb,
     annotate_leader_lease_write,
     describe_changed_labels,

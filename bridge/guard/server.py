@@ -24,8 +24,7 @@ from bridge.guard.engine import GuardEngineConnection
 from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, GuardRefusal, GuardRule, NoAnswer
 from bridge.guard.rules import GuardRules
-from bridge.guard.write_log import AllowedWrite, WriteLog
-from bridge.guard.writes import WriteVerb
+from bridge.guard.write_log import AllowedWrite, WriteLog, WriteVerb
 from bridge.model.reporting.events import Event
 from bridge.model.stored.state_size import shortened
 from bridge.model.swarm.engine_rights import GUARD_ENGINE_HINT, GUARD_REFUSAL_PREFIX, VERSION

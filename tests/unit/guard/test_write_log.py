@@ -6,9 +6,8 @@ import io
 from dataclasses import replace
 
 import pytest
-from bridge.guard.writes import WriteVerb, annotate_leader_lease_write
 
-from bridge.guard.write_log import AllowedWrite, WriteLog
+from bridge.guard.write_log import AllowedWrite, WriteLog, WriteVerb, annotate_leader_lease_write
 from bridge.model.cycle.leadership import HOLDER_LABEL, VAULT_ERRORS_LABEL, LeaderLeaseHolder
 from bridge.model.text.times import timestamp
 from bridge.runtime import logs
