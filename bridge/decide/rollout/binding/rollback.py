@@ -329,8 +329,10 @@ def _rollback_from_blocked_or_quarantined_version(
 def _without_withheld_versions(case: _RollbackInput) -> _RollbackInput:
     """Add the withheld versions to the ids in ``ended``, which the rules skip (I15)."""
     service_id, target, current = case.service.id, case.target, case.current
-    others = (version for version in target.all_versions if version != current)
+    others = [version for version in target.all_versions if version != current]
     ids = {v.id for v in others if withholding_cause(v, HandoutPurpose.ROLLBACK, case.facts_of(v))}
+    # A service at 0 may have had a failed version in its spec, but has not shown that it works.
+    ids |= {v.id for v in others if _failure_elsewhere_to_avoid(case.service, v, case.swarm)}
     wanted = target.suspect_version_to_try(service_id) or target.version_for_service(service_id)
     if wanted and wanted.id in ids:
         # No rollout takes the service forward, and a rollback to a candidate would pass no gate.
