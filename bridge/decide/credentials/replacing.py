@@ -178,7 +178,7 @@ def _decide_whether_to_replace_newest(
         return retry
 
     # Services have no working credential, so neither a window nor a rotation delays the next.
-    lost = _invalid_generation_without_replacement(generations, live)
+    lost = _invalid_generation_without_replacement(generations, live, context.swarm)
     if lost and lost.stage == GenerationStage.VANISHED and not request_reason:
         return _decide_when_to_replace_lost_credential(target, lost, newest, context)
     if lost or not live or (cannot_be_tried and request_reason):
@@ -561,7 +561,7 @@ def _is_any_credential_retired_or_lost(in_use: Iterable[Generation]) -> bool:
 
 
 def _invalid_generation_without_replacement(
-    generations: Sequence[Generation], live: Sequence[Generation]
+    generations: Sequence[Generation], live: Sequence[Generation], swarm: SwarmView
 ) -> Generation | None:
     """Return a retired or lost generation whose services need a newly issued one; else None.
 
@@ -573,8 +573,14 @@ def _invalid_generation_without_replacement(
     )
     if newest.is_retired_or_lost and not services_have_left:
         return newest  # an older one may be valid, but services never return to it
-    if any(not generation.stored.quarantined for generation in live):
-        return None  # services have a valid one to move to
+    in_use = _generations_of_updatable_services(generations, swarm)
+    for generation in generations:
+        if generation.stored.quarantined:
+            continue
+        if generation in live:
+            return None  # services have a valid one to move to
+        if generation.stage == GenerationStage.VANISHED and generation in in_use:
+            return generation  # only an older one may be valid
     # As after an operator's rollback: the newest is valid but quarantined, and the older vanished.
     return next((g for g in generations if g.stage == GenerationStage.VANISHED), None)
 
