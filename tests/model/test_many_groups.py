@@ -237,6 +237,11 @@ class ManyGroups(Stack):
         """A lost event only delays: after one full read, the bridge comes to rest (I5)."""
         self.seconds_pass(int(FULL_READ_INTERVAL) + 1)
         self.hears = True
+        # A service that fails on both of its versions is retried for a day (I17).
+        held = {i for raw in self.swarm.services() for i in self.version_ids(ids(raw["Spec"]))}
+        for version in self.look().versions:
+            if version.id in held and self.swarm.value(version.id) in (POISON, LATE):
+                self.rotated(version.identity.source.path)
         self.cycles_come_to_rest()
 
 

@@ -131,7 +131,18 @@ class Model(Claims, Withdrawals):
             (service_id, versions[i].secret) for i in before if self.is_held(i, service_id)
         }
         for left in (versions[i] for i in before if i in versions):
-            assert left.secret in names or (service_id, left.secret) not in self.kept, left
+            may_go = (service_id, left.secret) not in self.kept or self.follows_removal_by_hand(
+                left, service_id
+            )
+            assert left.secret in names or may_go, left
+
+    def follows_removal_by_hand(self, version: SecretVersion, service_id: str) -> bool:
+        """Return whether a version has added its file after an operator's rollback took it away."""
+        record = version.open_rollout_record(service_id)
+        own = self.look().versions_of("default", version.secret)
+        marks = filter(None, (other.quarantines.get(service_id) for other in own))
+        was_rolled_back = any(mark.by == QuarantineCause.OPERATOR for mark in marks)
+        return was_rolled_back and record is not None and not record.before
 
     def is_held(self, secret_id: str, service_id: str) -> bool:
         """Return whether a service has proven a version, or had it from its stack."""
@@ -165,6 +176,8 @@ class Model(Claims, Withdrawals):
                     rolled = version.finished_rollout_to(other.id) or observed.finished_rollout_to(
                         other.id
                     )
+                    # An operator's rollback to the version replaces the record of its bake.
+                    rolled = rolled or (other.id, version.id) in self.baked
                     has_passed = has_baked or rolled or self.lacks_only_a_run(other.id, version.id)
                     assert has_passed, (service_id, other.name, version)
 
