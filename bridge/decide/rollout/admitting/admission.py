@@ -362,7 +362,13 @@ def _must_try_suspects_together(rollout: ServiceRollout, suspects: Sequence[Bind
 
     There must be at least two suspects. Besides those in ``suspects``, this counts each suspect
     that is still in the spec because it has no rollback target.
+
+    A service that keeps crashing on a version which is not good gets all its suspects too. It would
+    wait for ever to be healthy, and has no task to lose.
     """
+    replaced = filter(None, (binding.current for binding in suspects))
+    if rollout.health.fails_in_every_slot and not all(v.is_rollout_complete for v in replaced):
+        return True
     kept = [
         binding
         for binding in rollout.bindings.values()
