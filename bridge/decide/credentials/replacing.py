@@ -165,10 +165,13 @@ def _decide_whether_to_replace_newest(
     newest = generations[0].stored
     request_reason = _why_operator_requested_rotation(newest, context.swarm)
     cannot_be_tried = _is_suspect_without_rollback_target(newest, live)
+    # A split static pair has no idle role, so the service that failed tries the same password.
+    is_split = generations[0].live and newest.id in context.swarm.services_by_secret
+    is_tried_again = is_split and all(map(newest.will_be_retried_on, failed_service_ids(newest)))
 
     # After a failure the retry budget applies, unless somebody requests another try.
     has_failed = (
-        has_generation_failed(newest)
+        (has_generation_failed(newest) and not is_tried_again)
         or cannot_be_tried
         or _is_service_stuck_on_expiring_credential(generations, context)
     )

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from math import inf
 
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
@@ -53,6 +54,11 @@ def steps_when_both_versions_fail(rollout: ServiceRollout, version: SecretVersio
         # The service was down before the version came, so no try helps until it is fixed.
         next_try, wait, inspect, read_log = steps
         steps = (*release_steps, inspect, read_log, replace(next_try, then=True), wait)
+    former = rollout.bindings[version.secret].current
+    if version.leased and former and former.order < version.order:
+        # Only a split static pair retries a credential, and this joins it too.
+        rollback = Command("rollback", to=former.identity.version)
+        steps = (*steps, Step("move all services to the older credential", rollback))
     if may_need_kind_setting(service, rollout.context.swarm):
         # A worker with a health check counts as a server, so no try would ever succeed.
         as_worker, _ = steps_to_declare_kind(service.name)
@@ -252,12 +258,17 @@ def _next_retry_expected_at(rollout: ServiceRollout, binding: Binding) -> float 
     Return None if that time has passed, or if missing tasks must come up first.
     """
     at = _retry_backoff_ends_at(rollout, binding)
-    starts = [task.state_at for task in rollout.observed.tasks if task.running]
     if not binding.may_end_outage:
-        if len(starts) < rollout.service.desired_tasks:
-            return None
-        at = max(at, max(starts, default=0.0) + rollout.history.seconds_to_count_as_staying_up)
-    return at if at > rollout.context.now else None
+        at = max(at, _all_tasks_steady_at(rollout))
+    return at if rollout.context.now < at < inf else None
+
+
+def _all_tasks_steady_at(rollout: ServiceRollout) -> float:
+    """Return when the running tasks will count as having stayed up; infinity if any is missing."""
+    starts = [task.state_at for task in rollout.observed.tasks if task.running]
+    if len(starts) < rollout.service.desired_tasks:
+        return inf
+    return max(starts, default=0.0) + rollout.history.seconds_to_count_as_staying_up
 
 
 def next_retry_message(rollout: ServiceRollout, binding: Binding) -> str:
@@ -266,6 +277,9 @@ def next_retry_message(rollout: ServiceRollout, binding: Binding) -> str:
     wanted = binding.wanted.name if binding.wanted else "the version"
     at = _next_retry_expected_at(rollout, binding)
     when = f"once all tasks have stayed up for {rollout.history.seconds_to_count_as_staying_up:g} s"
+    steady_at = _all_tasks_steady_at(rollout)
+    if binding.may_end_outage and steady_at < inf:
+        when = f"at {timestamp(steady_at)}"
     if binding.may_end_outage and at:
         when = f"at {timestamp(at)}. If {name} recovers first, it is tried {when}"
     elif binding.may_end_outage:

@@ -14,6 +14,7 @@ from bridge.model.configuration.desired import (
 )
 from bridge.model.reasons import State
 from bridge.model.stored.marks import QuarantineCause, quarantine_label_name
+from bridge.model.text.times import parse_seconds
 from bridge.operate.requests import Operator
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.static.source import StaticRoles
@@ -169,3 +170,26 @@ def test_a_password_without_further_tries_stays_set_aside_for_all(shop, monkeypa
         shop.seconds_pass(1)
         withdrawn.append(bool(shop.newest("pair").is_quarantined_for_all))
     assert all(withdrawn[withdrawn.index(True) :])
+
+
+def test_status_says_when_the_further_try_comes(shop):
+    shop.operator().pause("reports", "")  # its update would replace the tasks, and delay the try
+    check = {"Test": ["CMD", "probe"], "Interval": 20 * 10**9, "Timeout": 20 * 10**9, "Retries": 3}
+    shop.swarm.edit(
+        shop.books, lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Healthcheck=check)
+    )
+    shop.seconds_pass(20)
+    shop.books_fails_on |= {"pair_v1", "pair_v2"}
+    shop.operator().rotate("pair", "", at_once=False, first=False)
+    had = []
+    while had != ["pair_v1"] or not shop.newest("pair").awaits_retry_for_verdict(shop.books):
+        had = shop.versions_within(1)
+    shop.books_fails_on.clear()
+    shop.seconds_pass(10)
+    messages = set()
+    while shop.versions_within(1) == ["pair_v1"] and len(messages) < 20:
+        messages |= {each.message for each in shop.plan.conditions if each.name == "pair"}
+    assert messages
+    for message in messages:
+        announced = parse_seconds(message.split()[-1].removesuffix("."))
+        assert 0 <= shop.clock() - announced <= 2, message
