@@ -16,8 +16,9 @@ from tests.model.models.deploy_models import Deploys, FileDeploys, LeasedDeploys
 from tests.model.models.files_model import Files
 from tests.model.models.kinds import KindDeploys, Kinds
 from tests.model.models.kv_model import Model
-from tests.model.models.leased_model import LeasedModel
+from tests.model.models.leased_model import LeasedModel, at_rest
 from tests.model.models.tidy_models import TidyDeploys, TidyLeasedDeploys
+from tests.support.fakes import LATE, POISON
 
 WAVES = (("[ac]",), ("b",))
 
@@ -1457,3 +1458,110 @@ def test_wait_fails_while_only_the_tasks_of_returning_nodes_are_older_than_a_cra
     for _ in range(10):
         model.seconds_pass(1)
         assert not model.wait_succeeds("db", until_unused=False)
+
+
+def test_a_service_at_0_does_not_return_to_a_failed_version_that_it_got_by_hand():
+    """I15: ``c`` has had ``key_v2`` in its spec, but has never run it."""
+    model = Model()
+    trace = Trace(model)
+    model.begin(("pause",) * 3, (1, 1, 0), in_flight=3, everybody=False, lags=False, keep=2)
+    model.rotate("key", POISON)
+    model.seconds_pass(40)
+    assert trace.latest.marks("key_v2") == {QuarantineCause.FAILURE}
+    model.rolled_back_by_hand("c")
+    model.time_passes(2)
+    assert trace.latest.specs["c"] == {"key_v2"}
+    model.a_whole_rotation("key", POISON)
+    assert trace.latest.marks("key_v3") == {QuarantineCause.FAILURE}
+    assert trace.given_to("c")[-1] == {"key_v3"}
+
+
+def test_a_rollback_by_hand_to_a_credential_whose_loss_is_not_yet_confirmed_does_not_last():
+    """I17: ``db_v1`` is still valid, but no service returns to it from ``db_v2``."""
+    model = at_rest(["pause", "pause"])
+    trace = Trace(model)
+    model.scaled("a", 0)
+    model.scaled("b", 0)
+    model.a_whole_rotation("db", "", "")
+    model.somebody_revokes("db", back=0, custody=False)
+    while "db_v3" not in trace.latest.specs["b"]:
+        model.time_passes(1)
+    model.restarted()
+    model.rolled_back_by_hand("b")
+    model.time_passes(20)
+    assert not trace.latest.locked_out
+
+
+def test_a_canary_without_a_node_holds_no_version_on_which_it_has_baked():
+    """An operator's rollback to ``key_v1`` has replaced the record of that bake."""
+    model = Model()
+    trace = Trace(model)
+    settings = {"in_flight": 3, "everybody": False, "lags": True, "keep": 2, "waves": (("b",),)}
+    model.begin(("rollback", "pause", "continue"), (0, 2, 2), settle=8.0, **settings)
+    model.deadlines_are_suspended()
+    model.withdrawn_while_held(path="db", hold="wave", destroy=False, undelete=False)
+    model.a_node_is_drained(node="n3")
+    model.withdrawn_while_held(path="key", hold="approval", destroy=True, undelete=False)
+    model.an_image_goes_missing(name="c")
+    model.an_image_goes_missing(name="a")
+    model.time_passes(times=5)
+    model.rolled_back_to(name="key", back=1)
+    model.a_rotation_that_cannot_be_started(name="b", times=2)
+    model.a_node_is_drained(node="n2")
+    model.time_passes(times=3)
+    assert {"key_v1"} in trace.given_to("c")
+    assert any(frame.runs("b", "key_v1") for frame in trace.frames)
+
+
+def test_a_failed_version_leads_back_to_a_spec_from_which_an_operator_took_the_file():
+    """I3: the only other version is the one that the operator has rolled back."""
+    model = Model()
+    trace = Trace(model)
+    model.begin(("pause",) * 3, (1, 1, 1), in_flight=3, everybody=False, lags=False, keep=2)
+    model.cycles_come_to_rest()
+    model.deployed_again("c", replicas=1, away=0, same=True)
+    model.cannot_be_started("c", image=True)
+    model.rotate("key", "good")
+    model.time_passes(2)
+    model.all_can_be_started()
+    model.an_old_file_is_deployed("c", which=0, back=None)
+    model.seconds_pass(60, rest=5)
+    model.rolled_back_by_hand("c")
+    model.time_passes(5)
+    model.falls_ill("c")
+    model.a_whole_rotation("key", "good")
+    assert trace.latest.specs["c"] == set()
+    assert not model.is_reported_synced("key")
+
+
+def test_a_service_that_crashes_on_a_credential_that_it_has_baked_on_gets_its_suspects():
+    """I17: ``b`` is on the bad ``mq_v2``, and ``mq_v3`` fails only beside the bad ``db_v2``."""
+    model = at_rest(["rollback", "rollback"])
+    trace = Trace(model)
+    model.deadlines_are_suspended()
+    model.rotate("mq", "", "first")
+    while not model.look().versions_of("default", "mq")[0].has_baked(model.ids["b"]):
+        model.time_passes(1)
+    model.swarm.spoil(model.look().versions_of("default", "mq")[0].id, LATE)
+    model.rotate("mq", "", "")
+    model.rotate("db", POISON, "")
+    model.seconds_pass(150)
+    assert trace.latest.runs("b", "mq_v3")
+
+
+def test_the_tries_of_a_service_that_fails_on_both_versions_end(monkeypatch):
+    """The former value has turned bad, and the new one is a typo."""
+    for module in ("services.outage", "rollout.judging.recovery"):
+        monkeypatch.setattr(f"bridge.decide.{module}.MAX_TRIES_IN_OUTAGE", 2)
+    model = Model()
+    trace = Trace(model)
+    model.begin(("rollback",) * 3, (0, 0, 1), in_flight=3, everybody=False, lags=False, keep=2)
+    model.a_late_crash("key", after=3, seconds=14)
+    model.rotate("key", POISON)
+    model.seconds_pass(170)
+    assert trace.given_to("c").count({"key_v3"}) == 3
+    assert all("only after `retry`" in hold.message for hold in model.plan.holds)
+    assert not model.is_reported_synced("key")
+    model.wish("key", "retry")
+    model.time_passes(5)
+    assert trace.given_to("c").count({"key_v3"}) == 4
