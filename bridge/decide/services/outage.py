@@ -12,6 +12,9 @@ from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 
+MAX_TRIES_IN_OUTAGE = 200
+"""About a day's worth. Both versions are then taken to be bad, and only `retry` starts another."""
+
 
 def should_retry_as_repair(version: SecretVersion, service: Service, context: Context) -> bool:
     """Return whether to give a service a version again that has failed on it before.
@@ -35,7 +38,11 @@ def _may_be_retried_as_repair(version: SecretVersion, service: Service) -> bool:
         # `retry` has lifted its quarantine, and must not make the service wait for a window.
         return bool(version.failure_cleared_at and version.pending_request_for(service.id))
     tries = version.retry_record_for(service.id)
-    if tries is None or not version.will_be_retried_on(service.id):
+    if (
+        tries is None
+        or tries.count >= MAX_TRIES_IN_OUTAGE
+        or not version.will_be_retried_on(service.id)
+    ):
         return False
     by_operator = service.update in ROLLED_BACK and service.previous is not None
     return service.matches_template_hash(tries.template_hash) and not by_operator

@@ -19,6 +19,7 @@ from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.availability import time_last_up_before_update
 from bridge.decide.rollout.situations.failed_release import failed_release_of
+from bridge.decide.services.outage import MAX_TRIES_IN_OUTAGE
 from bridge.model.advice.step import Command, Shell, Step, Steps, Wait
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.backoff import backoff_delay
@@ -280,7 +281,9 @@ def next_retry_message(rollout: ServiceRollout, binding: Binding) -> str:
     steady_at = _all_tasks_steady_at(rollout)
     if binding.may_end_outage and steady_at < inf:
         when = f"at {timestamp(steady_at)}"
-    if binding.may_end_outage and at:
+    if highest_retry_count(rollout) >= MAX_TRIES_IN_OUTAGE and rollout.health.has_failing_slot:
+        when = f"only after `retry`, or {when}"
+    elif binding.may_end_outage and at:
         when = f"at {timestamp(at)}. If {name} recovers first, it is tried {when}"
     elif binding.may_end_outage:
         when = f"when the next task fails. If {name} recovers, it is tried {when}"
