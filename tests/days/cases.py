@@ -86,6 +86,14 @@ CASES = {
     "the pull of an image makes no start late": "check-10-5-3,slow-pull,during",
     "a stopped old task is no outage": "3-tasks,delay-10s,check-30-10-10,stop,during",
     "not even the only one, while the new task is in time": "start-first,check-30-30-3,stop,during",
+    "a certificate waits for its key, and so does its alias": "shared,deploy,after-10s,late-key",
+    "a pair stays whole beside a wrong password": "wrong,two-paths",
+    "no typo of a burst is Swarm's rollback target": (
+        "start-first,check-10-5-3,unhealthy,wrong,burst"
+    ),
+    "a correction follows its typos without an outage": (
+        "start-first,check-10-5-3,unhealthy,pair,typos"
+    ),
 }
 
 WITH_EXCEPTIONS = {

@@ -64,6 +64,11 @@ def test_two_versions_that_fail_in_turn_are_also_tried_together():
     assert day.record.ended_at is not None
 
 
+def test_the_judge_finds_a_split_pair(monkeypatch):
+    monkeypatch.setattr("bridge.decide.versions.pairs.split_pairs", lambda *_: ())
+    assert "a pair" in {breach.promise for breach in breaches(_day_until("late-key", 5))}
+
+
 def _day_until(name, second):
     row = Row.named(name)
     day = Day(row, Sidecar(row, checks_reuse=True))

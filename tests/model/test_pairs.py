@@ -1,11 +1,13 @@
 """I18 under writes, commands, deploys and faults in any order."""
 
 import random
+from dataclasses import replace
 
 import pytest
 
 from tests.model.harness.proxy import Proxy, pair
 from tests.model.harness.runs import in_batches, run, run_batch
+from tests.model.models.deploy_models import on_the_alias
 from tests.model.models.pair_models import PairDeploys, Pairs
 from tests.support.commands import run_command
 from tests.support.fakes import POISON
@@ -54,3 +56,22 @@ def test_a_few_random_examples(model, seed):
 @pytest.mark.parametrize("model", [Pairs, PairDeploys])
 def test_many_random_examples(model, batch):
     run_batch(model, batch, examples=100, steps=30)
+
+
+@pytest.mark.parametrize(
+    ("rule", "complaint"),
+    [
+        ("bridge.decide.versions.pairs.split_pairs", "which do not fit"),
+        ("bridge.decide.aliases.switch.holds_to_keep_pairs", "the aliases hold"),
+    ],
+)
+def test_the_judge_finds_a_split_pair(monkeypatch, rule, complaint):
+    model = on_the_alias(PairDeploys)
+    monkeypatch.setattr(rule, lambda *_, **__: [])
+    if "aliases" in rule:
+        model.swarm.remove_service(model.ids["b"])  # no service then holds the certificate up
+        model.desired = replace(
+            model.desired, secrets=tuple(replace(s, services=()) for s in model.desired.secrets)
+        )
+    with pytest.raises(AssertionError, match=complaint):
+        model.a_whole_rotation("db", "good")
