@@ -14,11 +14,11 @@ from tests.model.judges.trace import Trace
 from tests.model.models.advised_models import Advised, LeasedAdvised
 from tests.model.models.deploy_models import Deploys, FileDeploys, LeasedDeploys
 from tests.model.models.files_model import Files
-from tests.model.models.kinds import KindDeploys, Kinds
+from tests.model.models.kinds import KindDeploys, Kinds, LeasedKinds
 from tests.model.models.kv_model import Model
 from tests.model.models.leased_model import LeasedModel, at_rest
 from tests.model.models.tidy_models import TidyDeploys, TidyLeasedDeploys
-from tests.support.fakes import LATE, POISON
+from tests.support.fakes import POISON
 
 WAVES = (("[ac]",), ("b",))
 
@@ -1535,18 +1535,48 @@ def test_a_failed_version_leads_back_to_a_spec_from_which_an_operator_took_the_f
 
 
 def test_a_service_that_crashes_on_a_credential_that_it_has_baked_on_gets_its_suspects():
-    """I17: ``b`` is on the bad ``mq_v2``, and ``mq_v3`` fails only beside the bad ``db_v2``."""
-    model = at_rest(["rollback", "rollback"])
+    """I17: ``b`` bakes on the bad ``mq_v4``, and ``mq_v6`` fails only beside the bad ``db_v7``."""
+    model = LeasedKinds()
     trace = Trace(model)
+    model.begin(
+        form="replicated job", declared=False, crashes=True, in_flight=1, everybody=False, lags=True
+    )
     model.deadlines_are_suspended()
-    model.rotate("mq", "", "first")
-    while not model.look().versions_of("default", "mq")[0].has_baked(model.ids["b"]):
-        model.time_passes(1)
-    model.swarm.spoil(model.look().versions_of("default", "mq")[0].id, LATE)
-    model.rotate("mq", "", "")
-    model.rotate("db", POISON, "")
-    model.seconds_pass(150)
-    assert trace.latest.runs("b", "mq_v3")
+    model.the_engine_restarts(after=1, unseen=1)
+    model.all_are_cured()
+    model.falls_ill(name="b")
+    model.killed(after=3, done=True)
+    model.a_server_exits_with_0(seconds=15)
+    model.time_passes(times=8)
+    model.somebody_asks_for_a_rotation()
+    model.a_lease_operation_is_denied(
+        paths=("sys/leases/revoke", "auth/token/revoke-accessor"), lasts=130, seconds=70
+    )
+    model.a_server_exits_with_0(seconds=3)
+    model.somebody_asks_for_a_rotation()
+    model.approved(name="mq", all_waves=True, outside_windows=True)
+    model.a_server_exits_with_0(seconds=15)
+    model.a_role_is_moved_and_deleted(seconds=20)
+    model.a_lease_operation_is_denied(paths=("auth/token/renew-accessor",), lasts=30, seconds=0)
+    model.the_swarm_is_away(times=30, standby=True)
+    model.a_whole_rotation(name="mq", kind="late", how="first")
+    model.time_passes(times=8)
+    model.answers_of_vault_come_late(late=("former", "new", "none", "none", "former", "former"))
+    model.the_engine_restarts(after=3, unseen=2)
+    model.rotate(name="db", kind="poison", how="now")
+    model.killed(after=3, done=False)
+    model.the_swarm_is_away(times=8, standby=True)
+    model.another_bridge_acts(fence=False)
+    model.the_engine_restarts(after=1, unseen=3)
+    model.a_lease_operation_is_denied(paths=("sys/leases/lookup",), lasts=30, seconds=70)
+    model.falls_ill(name="a")
+    model.rotate(name="db", kind="", how="")
+    model.a_node_dies(node="n3")
+    model.killed(after=2, done=False)
+    model.killed(after=4, done=False)
+    model.teardown()
+    assert trace.latest.works("b")
+    assert "mq_v4" not in trace.latest.specs["b"]
 
 
 def test_the_tries_of_a_service_that_fails_on_both_versions_end(monkeypatch):
@@ -1565,3 +1595,17 @@ def test_the_tries_of_a_service_that_fails_on_both_versions_end(monkeypatch):
     model.wish("key", "retry")
     model.time_passes(5)
     assert trace.given_to("c").count({"key_v3"}) == 4
+
+
+@pytest.mark.parametrize("action", ["pause", "rollback"])
+def test_a_dead_credential_is_replaced_although_the_other_secret_has_only_a_bad_one(action):
+    """I17: ``b`` loses both credentials, and the first successor of ``db`` is bad."""
+    model = at_rest([action, action], crashes=True)
+    trace = Trace(model)
+    model.deadlines_are_suspended()
+    model.rotate("db", POISON, "first")
+    model.somebody_keeps_revoking("mq", times=2, gap=8)
+    model.somebody_revokes("db", back=0, custody=False)
+    model.seconds_pass(int(model.time_to_recover()))
+    assert trace.latest.works("a")
+    assert trace.latest.works("b")
