@@ -19,12 +19,13 @@ SIZES = (60, 400)
 
 def all_figures(sizes: Sequence[int] = SIZES, subject: Subject | None = None) -> Iterator[Figure]:
     """Measure each size with the shared secret, and without."""
-    without = Options(subject=subject or Subject(), running=2)
+    subject = subject or Subject()
+    shared = Options(subject=subject, running=2, shared=True)
+    apart = replace(subject, profiles=subject.profiles and subject.profiles / "control")
+    without = Options(subject=apart, running=2)
     for size in sizes:
         with ThreadPoolExecutor() as pool:  # at the same time, so that both meet the same load
-            control, results = pool.map(
-                partial(measure, size, measures=["one"]), (without, replace(without, shared=True))
-            )
+            control, results = pool.map(partial(measure, size, measures=["one"]), (without, shared))
         yield Figure(
             what=f"one rotation, {size} services share a secret",
             ours=results["one"],
