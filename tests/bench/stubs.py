@@ -16,7 +16,8 @@ from typing import Any, cast
 from urllib.parse import parse_qs, urlsplit
 
 from bridge.model.content.payload import Concealed
-from bridge.model.versions.labels import GOOD, INSTANCE, identity_labels
+from bridge.model.content.public_keys import write_keys
+from bridge.model.versions.labels import GOOD, INSTANCE, KEYS, identity_labels
 from bridge.model.versions.names import state_config_name
 from bridge.model.versions.source import Identity
 from bridge.sources.kv.source import KvPath
@@ -162,7 +163,8 @@ class EngineStub(_Stub):
             name = name_of(number)
             source = KvPath("", MOUNT, path_of(number, flat=flat))
             labels = identity_labels("default", name, Identity(source, _WRITTEN, 1, _WRITTEN))
-            labels = {**labels, GOOD: _GOOD}
+            # Without `keys`, the bridge would read each value once, as after an upgrade.
+            labels = {**labels, GOOD: _GOOD, KEYS: write_keys({})}
             secret_id = self.swarm.create_secret(f"{name}_v1", Concealed(b"v"), labels)
             if services:
                 file = {"Name": name, "UID": "0", "GID": "0", "Mode": 0o444}
