@@ -15,6 +15,7 @@ RAW = {
 # elsewhere they mean other things
 RAW_IN_DECIDE = RAW | {"blocks", "records", "record", "record_if_no_task_ran_and_not_good"}
 READERS = {
+    "credentials/crashes.py",
     "credentials/usable.py",
     "rollout/admitting/gates.py",
     "rollout/admitting/admission.py",

@@ -165,13 +165,10 @@ def _decide_whether_to_replace_newest(
     newest = generations[0].stored
     request_reason = _why_operator_requested_rotation(newest, context.swarm)
     cannot_be_tried = _is_suspect_without_rollback_target(newest, live)
-    # A split static pair has no idle role, so the service that failed tries the same password.
-    is_split = generations[0].live and newest.id in context.swarm.services_by_secret
-    is_tried_again = is_split and all(map(newest.will_be_retried_on, failed_service_ids(newest)))
 
     # After a failure the retry budget applies, unless somebody requests another try.
     has_failed = (
-        (has_generation_failed(newest) and not is_tried_again)
+        _has_failed_for_good(generations[0], context.swarm)
         or cannot_be_tried
         or _is_service_stuck_on_expiring_credential(generations, context)
     )
@@ -193,6 +190,15 @@ def _decide_whether_to_replace_newest(
     ):
         due = replace(due, open=False)
     return _decide_due_or_requested_rotation(live, due, request_reason, context)
+
+
+def _has_failed_for_good(generation: Generation, swarm: SwarmView) -> bool:
+    """Return whether a generation has failed, and only a new one can get a further try."""
+    stored = generation.stored
+    # A split static pair has no idle role, so the service that failed tries the same password.
+    is_split = generation.live and stored.id in swarm.services_by_secret
+    is_tried_again = is_split and all(map(stored.will_be_retried_on, failed_service_ids(stored)))
+    return has_generation_failed(stored) and not is_tried_again
 
 
 def _may_have_leaked_and_proof_is_overdue(newest: SecretVersion, context: Context) -> bool:

@@ -64,8 +64,7 @@ def _with_time_since_last_read_added(
     now = context.now
     if service.is_inconsistent:
         return trial
-    quarantine = version.quarantine_for(service.id)
-    has_verdict = quarantine is not None and not quarantine.tried
+    has_verdict = version.has_untried_quarantine_for(service.id)
     if has_verdict or tasks_with_unexpected_exits(service, version, context):
         return TimeOnAliasedVersion(read_at=now)  # a failure erases the time
     if version.id not in service.secret_ids:
@@ -151,8 +150,7 @@ def do_deploys_keep_tasks_from_starting(
     service: Service, version: SecretVersion, context: Context
 ) -> bool:
     """Return whether frequent deploys replace a service's tasks on a version before they are up."""
-    record = version.open_rollout_record(service.id)
-    if record and record.starts_in_vain:
+    if version.do_deploys_keep_replacing_tasks(service.id):
         return True  # the rollout has recorded that before
     if not _is_rollout_interrupted_repeatedly(service, version, context) or version.has_baked(
         service.id

@@ -33,6 +33,31 @@ def is_quarantine_from_adoption(mark: Quarantine, versions: Iterable[SecretVersi
     )
 
 
+def describe_move(
+    version: SecretVersion, service_id: str, versions: Iterable[SecretVersion]
+) -> tuple[str, bool]:
+    """Return a text such as ``db_v1 -> v2``, and whether the rollout rolls back from a failure.
+
+    The text is then about the move that has failed. ``versions`` are all those of the secret.
+    """
+    record = version.records[service_id]
+    if before := dict.fromkeys(str(reference["SecretName"]) for reference in record.before):
+        return f"{', '.join(before)} -> {version.name.short}", False
+    if not record.is_rollback:
+        return f"add {version.docker_name}", False
+    quarantined = [
+        (other, quarantine)
+        for other in versions
+        if other.order > version.order and (quarantine := other.quarantine_for(service_id))
+    ]
+    if not quarantined:
+        return version.docker_name, False
+    left, latest = max(quarantined, key=lambda pair: parse_seconds(pair[1].at))
+    if latest.by == QuarantineCause.OPERATOR:
+        return f"{left.docker_name} -> {version.name.short}", False
+    return f"{version.docker_name} -> {left.name.short}", True
+
+
 def ids_quarantined_by_adoption(versions: Sequence[SecretVersion], service_id: str) -> set[str]:
     """Return the ids of the versions that are set aside for a service only because of ``adopt``."""
     ids = set()

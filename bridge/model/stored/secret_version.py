@@ -464,6 +464,19 @@ class SecretVersion:
         quarantine = self.quarantine_for(service_id)
         return quarantine is not None and (not causes or quarantine.by in causes)
 
+    def has_untried_quarantine_for(self, service_id: str) -> bool:
+        """Return whether the version is quarantined for a service, and no new try has begun."""
+        quarantine = self.quarantine_for(service_id)
+        return quarantine is not None and not quarantine.tried
+
+    def do_deploys_keep_replacing_tasks(self, service_id: str) -> bool:
+        """Return whether repeated deploys replace a service's new tasks before any of them is up.
+
+        Only an open rollout of this version counts.
+        """
+        record = self.open_rollout_record(service_id)
+        return record is not None and record.starts_in_vain
+
     def awaits_retry_for_verdict(self, service_id: str) -> bool:
         """Return whether the version is to be tried again on a service, to find what is to blame.
 

@@ -13,7 +13,7 @@ from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.marks import QuarantineCause
+from bridge.model.stored.history import describe_move
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
@@ -187,11 +187,11 @@ def _rollout_progress(
     # Tasks that failed before the previous update belong to an earlier roll.
     since = max(record.started for record in records)
     failed = [task for task in service_tasks if task.id in tasks.failed and task.state_at >= since]
-    moves, follow_failure = zip(*(_move_to(v, service.id, swarm) for v in begun), strict=True)
-    is_rollback = any(follow_failure)
+    moves = [describe_move(v, service.id, swarm.versions_of(v.instance, v.secret)) for v in begun]
+    is_rollback = any(follows_failure for _, follows_failure in moves)
     return RollProgress(
         service=service.name,
-        move=", ".join(moves),
+        move=", ".join(text for text, _ in moves),
         began=max(parse_seconds(record.at) for record in records),
         new=len(tasks.good),
         old=tasks.stale,
@@ -203,29 +203,6 @@ def _rollout_progress(
         bakes=condition.phase == Phase.BAKING,
         note="failed, is rolled back" if is_rollback else _progress_note(condition),
     )
-
-
-def _move_to(version: SecretVersion, service_id: str, swarm: SwarmView) -> tuple[str, bool]:
-    """Return a text such as ``db_v1 -> v2``, and whether the rollout rolls back from a failure.
-
-    The text is then about the move that has failed.
-    """
-    record = version.records[service_id]
-    if before := dict.fromkeys(str(reference["SecretName"]) for reference in record.before):
-        return f"{', '.join(before)} -> {version.name.short}", False
-    if not record.is_rollback:
-        return f"add {version.docker_name}", False
-    quarantined = [
-        (other, quarantine)
-        for other in swarm.versions_of(version.instance, version.secret)
-        if other.order > version.order and (quarantine := other.quarantine_for(service_id))
-    ]
-    if not quarantined:
-        return version.docker_name, False
-    left, latest = max(quarantined, key=lambda pair: parse_seconds(pair[1].at))
-    if latest.by == QuarantineCause.OPERATOR:
-        return f"{left.docker_name} -> {version.name.short}", False
-    return f"{version.docker_name} -> {left.name.short}", True
 
 
 def _progress_note(condition: ServiceCondition) -> str:

@@ -20,7 +20,7 @@ from tests.model.harness.status import Status
 from tests.support.fakes.cluster import POISON
 from tests.support.one_service import OneService
 from tests.support.status_documents import build_status_documents
-from tests.unit.decide.inputs.test_fields import ENTRY, Shop
+from tests.unit.decide.inputs.fields_shop import ENTRY, Shop
 
 
 class Outputs(OneService):

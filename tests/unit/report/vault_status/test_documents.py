@@ -6,16 +6,16 @@ import json
 
 import pytest
 
-from bridge.model.cycle.memory import Outcome
 from bridge.report.vault_status.documents import (
     FieldChanges,
     FreedValue,
     Index,
+    VersionOutcome,
     parse_status_document,
     stored_form,
 )
 
-OUTCOME = Outcome(
+OUTCOME = VersionOutcome(
     path="secret/db",
     version=2,
     created="2026-01-01T00:00:00Z",
@@ -27,7 +27,7 @@ STORED = json.loads(json.dumps(stored_form(OUTCOME)))
 
 
 def test_a_document_is_read_as_it_was_written_and_a_later_releases_key_is_ignored():
-    assert parse_status_document(Outcome, STORED | {"later": [1]}) == OUTCOME
+    assert parse_status_document(VersionOutcome, STORED | {"later": [1]}) == OUTCOME
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_a_document_is_read_as_it_was_written_and_a_later_releases_key_is_ignore
     ids=str,
 )
 def test_a_field_of_another_type_makes_the_document_unreadable(wrong):
-    assert parse_status_document(Outcome, STORED | wrong) is None
+    assert parse_status_document(VersionOutcome, STORED | wrong) is None
 
 
 @pytest.mark.parametrize("paths", [[], {"secret/db": "db"}, {"secret/db": [1]}], ids=str)
