@@ -19,7 +19,27 @@ class Fault(NamedTuple):
     rows: tuple[str, ...]
 
 
-FAULTS: tuple[Fault, ...] = ()
+FAULTS: tuple[Fault, ...] = (
+    Fault(
+        "The bridge's update follows a deploy during a slow pull. The critical alert then comes on"
+        " for two minutes when the pull ends, although no task has failed. The pair plays no part.",
+        {"quiet"},
+        (
+            "rollback,3-attempts,check-10-5-3,exits-0,pool,role,slow-pull,during,redeploys,two-paths",
+        ),
+    ),
+    Fault(
+        "A pair arrives with a leak's wrong successor. It is tried last, after three updates that"
+        " take 400 s each to fail, and so is confirmed six minutes too late.",
+        {"an end"},
+        (
+            (
+                "global,start-first,3-attempts,check-30-10-10,exits-0,pool,leak,wrong,shared,deploy,"
+                "after-100s,pair"
+            ),
+        ),
+    ),
+)
 
 FAULT_OF = {Row.named(name): fault for fault in FAULTS for name in fault.rows}
 
