@@ -175,7 +175,21 @@ def _fallback_changes_for_held_updates(
                 abandons=rollout.abandons_update,
             ):
                 stranded.setdefault(rollout, {})[hold.secret] = rollback
+        if rollout.abandons_update and not ready and (undo := _rollbacks_of_update(rollout)):
+            stranded.setdefault(rollout, {}).update(undo)
     return stranded
+
+
+def _rollbacks_of_update(rollout: ServiceRollout) -> dict[str, Binding]:
+    """Return the rollbacks that undo all of the open update; none if a part has no way back."""
+    undo = {}
+    for change in rollout.status.changes:
+        binding, swarm = rollout.bindings[change.secret], rollout.context.swarm
+        rollback = rollback_if_newer_version_is_held(binding, swarm, abandons=True)
+        if rollback is None:
+            return {}
+        undo[change.secret] = rollback
+    return undo
 
 
 def _coordinate_alias_switches(
