@@ -24,6 +24,9 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.health import Health
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, Task
 from bridge.model.swarm.task_history import TaskHistory
+from bridge.model.text.times import parse_seconds
+
+_SLOW_FAILURE = 30.0
 
 
 @dataclass(kw_only=True, slots=True, eq=False)
@@ -193,6 +196,16 @@ class ServiceRollout:
         label write counts as a verdict, except one that records a success.
         """
         return any(note.reason != Reason.CONVERGED for note in self.notes)
+
+    @property
+    def is_down_after_slow_failure(self) -> bool:
+        """Whether the service is down, and its open rollout began more than 30 s ago.
+
+        A rollback that fails too would then cost as long. For tasks that crash at once it costs
+        seconds, and gives a clear verdict.
+        """
+        began = (parse_seconds(change.record.at) for change in self.status.changes)
+        return self.health.is_down and any(at + _SLOW_FAILURE < self.context.now for at in began)
 
     @property
     def is_latest_update_by_bridge(self) -> bool:

@@ -206,7 +206,7 @@ def _hold_to_try_one_candidate_at_a_time(rollout: ServiceRollout) -> Iterator[Ho
         for binding in rollout.ready
         if _replaces_possible_cause_of_failure(rollout, binding)
     }
-    if rollout.health.is_down and (rollbacks or cures):
+    if (rollbacks or cures) and _needs_all_new_versions(rollout):
         return  # no task is left to protect, and any waiting version may be the cure
     if rollbacks:
         message = f"waits until {rollout.service.name} is rolled back"
@@ -217,6 +217,15 @@ def _hold_to_try_one_candidate_at_a_time(rollout: ServiceRollout) -> Iterator[Ho
         yield from _hold_changes_of_other_secrets(cures, rollout, message)
     elif _has_unproven_update(rollout) and not _replaces_open_version(rollout):
         yield from _hold_until_open_rollout_has_finished(rollout)
+
+
+def _needs_all_new_versions(rollout: ServiceRollout) -> bool:
+    """Return whether the service is down, and a rollback alone has failed or would take long to."""
+    targets = (b.wanted for b in rollout.ready if b.is_rollback and b.wanted)
+    has_failed = any(
+        v.is_quarantined_for(rollout.service.id, QuarantineCause.SERVICE) for v in targets
+    )
+    return rollout.is_down_after_slow_failure or (has_failed and rollout.health.is_down)
 
 
 def _hold_changes_of_other_secrets(

@@ -152,7 +152,7 @@ def _will_rollback_bring_another_candidate(failure: FailedUpdate, version: Secre
     A recovery will then not show which of the two changes was the cure.
     """
     rollout = failure.rollout
-    if not rollout.health.is_down or version.is_quarantined_for(rollout.service.id):
+    if not rollout.is_down_after_slow_failure or version.is_quarantined_for(rollout.service.id):
         return False
     updated = {change.secret for change in failure.changes}
     others = _unpaused_bindings(rollout, besides=updated)
