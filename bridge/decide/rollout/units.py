@@ -12,6 +12,7 @@ their try together. Versions are a unit if any of these ties them, directly or t
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping
+from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding, waves_for
@@ -24,6 +25,7 @@ from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import FAILURE_CAUSES
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 
 _Ties = Mapping[str, set[Hashable]]
@@ -63,12 +65,15 @@ def _tied_to(names: set[str], ties: _Ties) -> set[str]:
 def _ties_of_due_versions(rollout: ServiceRollout) -> _Ties:
     """Return the ties of the newer versions that the service lacks, even if it cannot get them."""
     ties: dict[str, set[Hashable]] = {}
+    requests = (b.wanted.operator_request for b in rollout.ready if b.wanted)
+    is_resumed = any(request and request.do == RequestCommand.RESUME for request in requests)
     for name, binding in rollout.bindings.items():
         target, due = binding.target, binding.wanted
         if binding.is_rollback or due is None or not target.versions:
             continue
         newest = target.versions[0]
-        if not binding.swap and newest.is_quarantined_for(rollout.service.id, *FAILURE_CAUSES):
+        has_failed = newest.is_quarantined_for(rollout.service.id, *FAILURE_CAUSES)
+        if not binding.swap and (has_failed or (is_resumed and newest.rolled_back)):
             due = newest
         ties[name] = set() if due == binding.current else _ties_of(rollout, due)
         ties[name].update(unmirrored_writes(target))
@@ -121,12 +126,23 @@ def hold_incomplete_units(rollout: ServiceRollout) -> None:
             swarm=swarm,
             service=rollout.service.name,
         )
-        rollout.defer_changes(pair_holds)
+        rollout.defer_changes(_as_lasting_if_waves_are_opposite(rollout, h) for h in pair_holds)
     if not 0 < len(rollout.ready) < len(bindings):
         return
     if holds := [*_hold_new_versions(rollout), *_hold_rollbacks(rollout)]:
         rollout.defer_changes(holds)
         hold_incomplete_units(rollout)  # an urgent change may be left as half of a pair
+
+
+def _as_lasting_if_waves_are_opposite(rollout: ServiceRollout, hold: Hold) -> Hold:
+    """Return the hold on half of a pair, as one that needs an operator if no wave can ever end."""
+    half = rollout.bindings[hold.secret]
+    waiting = (
+        rollout.bindings[h.secret] for h in rollout.holds if h.reason == Reason.WAITING_FOR_WAVE
+    )
+    if any(_have_opposite_waves(half, other, rollout.context) for other in waiting):
+        return replace(hold, waits=False, steps=(Step("give both halves the same `waves`"),))
+    return hold
 
 
 def _good_files_that_it_lacks(rollout: ServiceRollout) -> Files:

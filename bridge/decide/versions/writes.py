@@ -50,7 +50,7 @@ def unmirrored_writes(target: SecretTarget) -> set[Write]:
     """Return the writes that may have changed a mirrored secret, but were refused or are unread.
 
     A field may stay missing or empty for good, and no approval lifts that. So only the first such
-    write counts, or no other field of the path could be rotated again (I8).
+    write counts: a field that this write did not change can still be rotated (I8).
     """
     hold = target.hold
     if hold is None or hold.waits or not (target.current or hold.reason in VAULT_UNAVAILABLE):

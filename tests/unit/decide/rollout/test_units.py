@@ -113,6 +113,11 @@ def test_a_rollback_takes_only_its_field_and_names_the_other():
     assert "token" not in reply
     assert "same write" not in bench.run("rollback user --wait")
     assert bench.values == [*OLD, "t1"]
+    bench.run("resume pw")
+    bench.settle()
+    assert (bench.values, bench.condition("pw").state) == ([*OLD, "t1"], State.HELD)
+    bench.run("resume user --wait")
+    assert bench.values == [*NEW, "t1"]
 
 
 def test_a_later_typo_does_not_take_back_the_field_that_an_operator_has_left():

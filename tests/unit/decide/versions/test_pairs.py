@@ -322,3 +322,14 @@ def test_a_certificate_that_no_pem_reader_takes_does_not_replace_the_pair(crt):
     proxy.settle()
     assert proxy.history == [pair(OLD)]
     assert shown(proxy, "crt") == HELD
+
+
+def test_halves_with_opposite_waves_are_reported_as_held():
+    proxy = Proxy(**pair(OLD))
+    proxy.add_service("web", "crt", "key")
+    crt, key = proxy.desired.secrets
+    waves = ("api",), ("web",)
+    proxy.configure(secrets=(replace(crt, waves=waves), replace(key, waves=waves[::-1])))
+    proxy.renew(**pair(NEW))
+    assert proxy.history == [pair(OLD)]
+    assert "the same `waves`" in proxy.advice("crt")
