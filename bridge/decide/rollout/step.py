@@ -170,9 +170,7 @@ def _fallback_changes_for_held_updates(
             if hold.reason in (Reason.LOOKING_AGAIN, Reason.WISHED):
                 continue  # these end within seconds, and a rollback would restart tasks twice
             if rollback := rollback_if_newer_version_is_held(
-                rollout.bindings[hold.secret],
-                rollout.context.swarm,
-                abandons=rollout.abandons_update,
+                rollout.bindings[hold.secret], rollout.context.swarm
             ):
                 stranded.setdefault(rollout, {})[hold.secret] = rollback
         if rollout.abandons_update and not ready and (undo := _rollbacks_of_update(rollout)):
