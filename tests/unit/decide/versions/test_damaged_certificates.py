@@ -75,12 +75,12 @@ def test_a_flaw_of_the_version_in_use_is_only_warned_of_but_another_is_held():
     assert shown(bench) == HELD
 
 
-def test_without_a_readable_predecessor_it_is_only_warned_of():
+def test_without_a_readable_predecessor_its_labels_hold_a_damaged_version():
     bench = serving()
     bench.vault.put("tls", {"cert": EXPIRED.cert, "key": EXPIRED.key})
     bench.vault.delete("tls", 1)
     bench.settle()
-    assert (shown(bench), bench.values) == (WARNED, [EXPIRED.cert + EXPIRED.key])
+    assert (shown(bench), bench.values) == (HELD, [OLD.cert + OLD.key])
     status = build_status_documents(bench.desired, bench.look_at_all(), bench.plan)
     assert "has expired" in status.documents["secrets/tls"].summary  # for `wait`
 
