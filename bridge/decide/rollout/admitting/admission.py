@@ -17,6 +17,7 @@ from math import inf
 from bridge.decide.context import Context
 from bridge.decide.rollout.admitting.gates import (
     COMMAND_FIRST_MESSAGE,
+    UPDATE_VISIBLE_AFTER,
     Peers,
     admission_gates,
     counts_towards_max_services,
@@ -160,6 +161,10 @@ def _would_update_risk_working_tasks(rollout: ServiceRollout) -> bool:
     status, health = rollout.status, rollout.health
     if not health.running or crashed_before_update(rollout, status.changes):
         return False
+    sent_at = rollout.context.last_update_by_service.get(rollout.service.id, -inf)
+    if rollout.context.now < sent_at + UPDATE_VISIBLE_AFTER:
+        rollout.wake.append(sent_at + UPDATE_VISIBLE_AFTER)
+        return True  # the tasks do not show that update yet
     if _has_spec_yet_to_run(rollout):
         return True
     starts = [task.created for task in rollout.observed.tasks if task.is_starting]

@@ -178,6 +178,8 @@ def _other_version_in_spec_may_be_cause(failure: FailedUpdate, version: SecretVe
     for other in failure.rollout.versions:
         if other.secret in unit and (other.id in failed_ids or not failure.reverted):
             continue
+        if other.secret in unit and other.is_proved and not (other.leased or other.quarantined):
+            continue  # the failed update has replaced it, and it has worked
         record = other.open_rollout_record(service_id)
         if service_id in other.quarantines or (record and record.is_rollback):
             return True  # it has failed, or is a rollback target that may have expired
