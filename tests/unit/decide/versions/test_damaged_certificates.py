@@ -82,7 +82,7 @@ def test_without_a_readable_predecessor_its_labels_hold_a_damaged_version():
     bench.settle()
     assert (shown(bench), bench.values) == (HELD, [OLD.cert + OLD.key])
     status = build_status_documents(bench.desired, bench.look_at_all(), bench.plan)
-    assert "has expired" in status.documents["secrets/tls"].summary  # for `wait`
+    assert "has expired" in status.documents["secrets/tls"].message  # for `wait`
 
 
 @pytest.mark.parametrize("is_resync", [False, True])
