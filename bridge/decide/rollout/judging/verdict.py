@@ -170,6 +170,11 @@ def _did_update_bring_another_candidate(failure: FailedUpdate, version: SecretVe
     return not all(_is_version_proven(failure, other) for other in others)
 
 
+def _is_known_to_work(version: SecretVersion) -> bool:
+    """Return whether a version is confirmed, and cannot have expired or failed since."""
+    return version.is_proved and not (version.leased or version.quarantined)
+
+
 def _other_version_in_spec_may_be_cause(failure: FailedUpdate, version: SecretVersion) -> bool:
     """Return whether another version in the service's spec may have caused the failure."""
     service_id = failure.rollout.service.id
@@ -178,8 +183,8 @@ def _other_version_in_spec_may_be_cause(failure: FailedUpdate, version: SecretVe
     for other in failure.rollout.versions:
         if other.secret in unit and (other.id in failed_ids or not failure.reverted):
             continue
-        if other.secret in unit and other.is_proved and not (other.leased or other.quarantined):
-            continue  # the failed update has replaced it, and it has worked
+        if other.secret in unit and _is_known_to_work(other):
+            continue  # the failed update has replaced it
         record = other.open_rollout_record(service_id)
         if service_id in other.quarantines or (record and record.is_rollback):
             return True  # it has failed, or is a rollback target that may have expired
