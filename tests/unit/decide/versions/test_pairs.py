@@ -221,11 +221,15 @@ def test_a_pause_holds_both_halves_and_no_approval_splits_them():
     assert_renewed(proxy, pair(NEW))
 
 
-@pytest.mark.parametrize("max_services", [None, 5])
-def test_an_approval_accepts_a_value_that_is_meant_so(max_services):
+@pytest.mark.parametrize(
+    ("crt", "max_services"),
+    [("off", None), (NEW.cert, None), (NEW.cert, 5)],
+    ids=["no certificate", "one half", "one half, with a limit"],
+)
+def test_an_approval_accepts_a_value_that_is_meant_so(crt, max_services):
     proxy = Proxy(**pair(OLD))
     proxy.configure(max_services=max_services)
-    proxy.renew(crt="off")
+    proxy.renew(crt=crt)
     if max_services:
         proxy.run("approve crt")  # as a pipeline does after each write
         proxy.settle()
@@ -233,7 +237,16 @@ def test_an_approval_accepts_a_value_that_is_meant_so(max_services):
     proxy.pairs = []
     proxy.run("approve crt --wait")
     proxy.settle()
-    assert_renewed(proxy, {"crt": "off", "key": OLD.key})
+    assert_renewed(proxy, {"crt": crt, "key": OLD.key})
+
+
+def test_a_pipeline_s_approval_of_its_write_accepts_no_value_without_a_certificate():
+    proxy = Proxy(**pair(OLD))
+    proxy.configure(max_services=5)
+    proxy.write(crt="null")
+    proxy.run("approve crt")
+    proxy.settle()
+    assert shown(proxy, "crt") == HELD
 
 
 @pytest.mark.parametrize(("path", "name", "other"), [("", "crt", "key"), ("tls", "key", "crt")])
