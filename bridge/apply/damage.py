@@ -19,7 +19,7 @@ from bridge.model.content.certificates import certificate_flaws, has_pem, public
 from bridge.model.content.fields import fields_as_strings
 from bridge.model.content.flaws import BROKEN_PEM, DamageSign, Flaw, flaw_warning, flaws_of
 from bridge.model.content.payload import Concealed, render_files
-from bridge.model.content.public_keys import NO_KEYS, KeysByFile, broken_halves
+from bridge.model.content.public_keys import NO_KEYS, KeysByFile, broken_halves, no_longer_loadable
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import FLAWS, WARNED
@@ -107,7 +107,7 @@ def assess_damage(
     damage = Damage()
     if has_pem(version.files):
         damage = _damage_to_certificates(version, in_use, read, now, is_approved=is_approved)
-    held = [*held, *damage.held] or _broken_pairs(version, in_use)
+    held = [*held, *damage.held] or _losses(version, in_use)
     return replace(damage, flaws=[*flaws, *damage.flaws], held=held)
 
 
@@ -127,39 +127,40 @@ def _damage_to_certificates(
         is_warned_of = bool(found) and not is_approved
         return Damage(flaws=found, held=found if has_passed else (), is_warned_of=is_warned_of)
 
-    if former := _rendered_as_in_use(version, in_use, former_fields):
-        held = _not_in_former_files(found, former.certificate_flaws(now))
-        held = held or _newly_embedded(version.files, former.files)
-    else:
-        # Its files are unknown, since its template was another. Its fields and its label remain.
-        known = _signs_in_fields(former_fields, now)
-        held = [f for f in found if f.sign not in known and f.text not in (in_use.flaws or "")]
+    held = _new_certificate_flaws(found, version, in_use, former_fields, now)
     was_approved = in_use.flaws is not None and not in_use.is_warned_of
     # A program that has been reading reformatted PEM gives no cause for a warning.
     is_serious = any(flaw.sign != DamageSign.REFORMATTED for flaw in found)
     return Damage(flaws=found, held=held, is_warned_of=is_serious and not was_approved)
 
 
-def _newly_embedded(files: FileContents, former: FileContents) -> list[Flaw]:
-    """Return a flaw for each PEM file whose first block is now inside other text, as in quotes."""
-    flaws = []
-    for file, data in files.items():
-        before, block, _ = data.reveal().partition(b"-----BEGIN ")
-        was_pem_file = file in former and former[file].reveal().startswith(b"-----BEGIN ")
-        if was_pem_file and block and before and not before.endswith(b"\n"):
-            flaws.append(Flaw(sign=DamageSign.SHARED_LINE, file=file))
-    return flaws
+def _new_certificate_flaws(
+    found: Sequence[Flaw],
+    version: RenderedVersion,
+    in_use: SecretVersion,
+    former_fields: Fields,
+    now: float,
+) -> list[Flaw]:
+    if former := _rendered_as_in_use(version, in_use, former_fields):
+        return _not_in_former_files(found, former.certificate_flaws(now))
+    # Its files are unknown, since its template was another. Its fields and its label remain.
+    known = _signs_in_fields(former_fields, now)
+    return [f for f in found if f.sign not in known and f.text not in (in_use.flaws or "")]
 
 
-def _broken_pairs(version: RenderedVersion, in_use: SecretVersion | None) -> list[Flaw]:
-    """Return the flaws of a version that breaks a pair within its own secret.
+def _losses(version: RenderedVersion, in_use: SecretVersion | None) -> list[Flaw]:
+    """Return a flaw for each file that has lost a loadable block, or a pair within its own secret.
 
-    No other version can mend that, so it is not even mirrored, and `render` cannot hand it out.
+    The label ``keys`` is enough for this, so Vault need not have the version in use. No other
+    version can mend such a loss, so this one is not even mirrored, and `render` cannot hand it out.
     """
     if in_use is None or not in_use.keys or (keys := version.keys) is None:
         return []
     after = {file: keys.get(file, NO_KEYS) for file in version.files}
-    return [Flaw(sign=sign, file=file) for file, sign in broken_halves(in_use.keys, after)]
+    losses = list(broken_halves(in_use.keys, after))
+    if in_use.shape in ("", version.content.shape):  # new rules may be meant for another reader
+        losses += no_longer_loadable(in_use.keys, after)
+    return [Flaw(sign=sign, file=file) for file, sign in losses]
 
 
 def _rendered_as_in_use(

@@ -29,6 +29,16 @@ class Pair:
         return self.private_key.private_bytes(PEM, PKCS8, serialization.NoEncryption()).decode()
 
     @property
+    def ssh_key(self) -> str:
+        form = serialization.PrivateFormat.OpenSSH
+        return self.private_key.private_bytes(PEM, form, serialization.NoEncryption()).decode()
+
+    @property
+    def public_key(self) -> str:
+        form = serialization.PublicFormat.SubjectPublicKeyInfo
+        return self.private_key.public_key().public_bytes(PEM, form).decode()
+
+    @property
     def encrypted_key(self) -> str:
         encryption = serialization.BestAvailableEncryption(b"passphrase")
         return self.private_key.private_bytes(PEM, PKCS8, encryption).decode()

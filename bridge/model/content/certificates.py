@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from bridge.model.content.flaws import DamageSign, Flaw
 from bridge.model.content.payload import Concealed
-from bridge.model.content.pem import Block, begins_with_block, read_blocks
+from bridge.model.content.pem import Block, has_bare_blocks, read_blocks
 from bridge.model.content.public_keys import FileKeys
 
 Files = Mapping[str, Concealed]
@@ -35,14 +35,14 @@ def certificate_flaws(files: Files, now: float) -> list[Flaw]:
 
 
 def public_keys_in(files: Files) -> dict[str, FileKeys]:
-    """Return the public keys of each file that has a certificate or a private key."""
+    """Return the public keys of each file that has any, or from which a block can be loaded."""
     keys = {}
     for file, data in files.items():
         if blocks := read_blocks(data.reveal()):
             from bridge.model.content import pairs  # noqa: PLC0415 - as above
 
-            keys[file] = pairs.keys_in_file(blocks, is_pem_file=begins_with_block(data.reveal()))
-    return {file: in_file for file, in_file in keys.items() if in_file.public_keys}
+            keys[file] = pairs.keys_in_file(blocks, are_bare=has_bare_blocks(data.reveal()))
+    return {file: each for file, each in keys.items() if each.public_keys or each.loadable}
 
 
 def _blocks_by_file(files: Files) -> dict[str, list[Block]]:

@@ -40,8 +40,9 @@ class DamageSign(Enum):
     )
     MISMATCHED = "has a first certificate that does not fit the private key beside it"
     KEY_MISMATCHED = "has a private key that does not fit the first certificate beside it"
-    NO_CERTIFICATE = "no longer has a certificate for the private key beside it"
-    NO_KEY = "no longer has a readable private key for the certificate beside it"
+    NO_CERTIFICATE = "no longer has a certificate, or has it quoted, indented or damaged"
+    NO_KEY = "no longer has a readable private key, or has it quoted or inside other text"
+    NO_PEM = "no longer has a PEM block, or has it quoted, indented or damaged"
     EXPIRED = "has a certificate that has expired"
 
 

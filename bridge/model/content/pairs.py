@@ -12,7 +12,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 
-from bridge.model.content.pem import CERTIFICATES, PRIVATE_KEYS, Block
+from bridge.model.content.pem import CERTIFICATES, PRIVATE_KEYS, Block, loadable_kinds
 from bridge.model.content.public_keys import FileKeys
 
 
@@ -25,10 +25,10 @@ class _Certificate:
     is_first_in_file: bool
 
 
-def keys_in_file(blocks: Sequence[Block], *, is_pem_file: bool) -> FileKeys:
+def keys_in_file(blocks: Sequence[Block], *, are_bare: bool) -> FileKeys:
     """Return the public keys of a file's private keys, and of the certificates that it presents."""
     certificates, private_keys = _certificates_in(blocks), _private_keys_in(blocks)
-    if is_pem_file:
+    if are_bare:
         presented = [c for c in certificates if c.is_first_in_file]
     else:  # the order of fields, as in JSON, means nothing
         presented = [c for c in certificates if not c.is_authority or c.public_key in private_keys]
@@ -38,6 +38,7 @@ def keys_in_file(blocks: Sequence[Block], *, is_pem_file: bool) -> FileKeys:
         private_keys=tuple(dict.fromkeys(private_keys)),
         expires=None if is_bundle else max((c.expires for c in presented), default=None),
         is_self_signed=any(c.is_self_issued for c in presented),
+        loadable=loadable_kinds(blocks) if are_bare else (),
     )
 
 

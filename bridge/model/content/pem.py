@@ -10,15 +10,18 @@ from __future__ import annotations
 
 import re
 from base64 import b64decode
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from bridge.model.content.flaws import DamageSign
+from bridge.model.content.public_keys import Loadable
 
 CERTIFICATES = frozenset((b"CERTIFICATE", b"TRUSTED CERTIFICATE", b"X509 CERTIFICATE"))
 PRIVATE_KEYS = frozenset(
     kind + b"PRIVATE KEY" for kind in (b"", b"RSA ", b"EC ", b"DSA ", b"ENCRYPTED ")
 )
 _OPENSSH_KEY = b"OPENSSH PRIVATE KEY"
+_OPENSSH_MAGIC = b"openssh-key-v1\0"
 _OTHER_LABELS = (
     _OPENSSH_KEY,
     b"CERTIFICATE REQUEST",
@@ -62,11 +65,14 @@ class Block:
     Attributes:
         der: The decoded content; None if it is encrypted, damaged or in an unknown spelling.
         sign: The damage to the block, if any.
+        has_intact_lines: Whether its lines are as OpenSSL or ssh needs them. Those of a sound
+            embedded block need not be.
     """
 
     label: bytes
     der: bytes | None = field(default=None, repr=False)
     sign: DamageSign | None = None
+    has_intact_lines: bool = False
 
 
 def read_blocks(data: bytes) -> list[Block]:
@@ -79,7 +85,7 @@ def read_blocks(data: bytes) -> list[Block]:
     if b"BEGIN" not in data and b"END" not in data:
         return blocks
     data = _COMMENT.sub(b"#", data)
-    is_pem_file = begins_with_block(data)
+    is_pem_file = _begins_with_block(data)
     if not is_pem_file:
         # Undo the folding of long lines, which YAML also applies inside a marker.
         data = _CONTINUATION.sub(b"", data)
@@ -95,7 +101,30 @@ def read_blocks(data: bytes) -> list[Block]:
     return blocks
 
 
-def begins_with_block(data: bytes) -> bool:
+def has_bare_blocks(data: bytes) -> bool:
+    """Return whether a file may be meant for OpenSSL, which skips lines of text before a block.
+
+    After a tag, a quotation mark or a backslash, the block is a value in another format.
+    """
+    before = _COMMENT.sub(b"#", data).partition(_DASHES + b"BEGIN ")[0]
+    is_value = before.rstrip().endswith((b">", b'"', b"'", b"\\"))
+    return _begins_with_block(data) or (before.endswith(b"\n") and not is_value)
+
+
+def loadable_kinds(blocks: Sequence[Block]) -> tuple[Loadable, ...]:
+    """Return each kind of which a file with bare blocks has some, and none with damaged lines."""
+    by_kind = {
+        Loadable.CERTIFICATE: [b for b in blocks if b.label in CERTIFICATES],
+        # ssh reads both forms, so one may replace the other.
+        Loadable.PRIVATE_KEY: [b for b in blocks if b.label in {*PRIVATE_KEYS, _OPENSSH_KEY}],
+        Loadable.ANY_BLOCK: blocks,
+    }
+    return tuple(
+        kind for kind, found in by_kind.items() if found and all(b.has_intact_lines for b in found)
+    )
+
+
+def _begins_with_block(data: bytes) -> bool:
     """Return whether this is a PEM file, and not one in which blocks are embedded."""
     data = _COMMENT.sub(b"#", data)
     start = len(data) - len(data.lstrip(b"#\r\n"))  # after the comments
@@ -133,11 +162,11 @@ def _read_block(begin: re.Match[bytes], end: re.Match[bytes], *, is_pem_file: bo
     before = data[max(start - _NEAR, 0) : start].rpartition(b"\n")[2].removeprefix(_BOM)
     after = data[stop : stop + _NEAR].partition(b"\n")[0]
     unescaped = _ESCAPE.sub(_unescape, body)
-    if _HEADER.match(unescaped):
-        return Block(label)  # as in `Proc-Type: 4,ENCRYPTED`
+    has_own_lines = not before and body.startswith((b"\n", b"\r\n")) and _FULL_LINE.search(body)
+    if _HEADER.match(unescaped):  # as in `Proc-Type: 4,ENCRYPTED`
+        return Block(label, has_intact_lines=bool(has_own_lines))
     text = b"".join(unescaped.split())
     is_base64 = len(text) >= _SHORTEST_BODY and _BASE64.fullmatch(text)
-    has_own_lines = not before and body.startswith((b"\n", b"\r\n")) and _FULL_LINE.search(body)
     if not (is_pem_file or is_base64 or has_own_lines):
         return Block(label)  # an unknown spelling, or a placeholder
     der = _decode(text, label)
@@ -146,12 +175,10 @@ def _read_block(begin: re.Match[bytes], end: re.Match[bytes], *, is_pem_file: bo
 
     if _runs_into_next_block(body, after):
         return Block(label, der, DamageSign.JOINED)
-    if not is_pem_file:
-        return Block(label, der)
     sign = _damage_to_lines(before, body, after)
     if label == _OPENSSH_KEY and not (sign or _OPENSSH_FILE.match(data)):
         sign = DamageSign.REFUSED_BY_SSH
-    return Block(label, der, sign)
+    return Block(label, der, sign if is_pem_file else None, has_intact_lines=sign is None)
 
 
 def _unescape(match: re.Match[bytes]) -> bytes:
@@ -201,8 +228,18 @@ def _decode(text: bytes, label: bytes) -> bytes | None:
     except ValueError:
         return None
     if label == _OPENSSH_KEY:
-        return content
+        return content if _is_whole_openssh_key(content) else None
     return _first_der_value(content)  # OpenSSL's trust settings may follow a certificate
+
+
+def _is_whole_openssh_key(data: bytes) -> bool:
+    """Return whether the lengths in a key add up, which needs no passphrase."""
+    position = len(_OPENSSH_MAGIC)
+    for part in ("cipher", "KDF", "KDF options", "number of keys", "public key", "private key"):
+        length = int.from_bytes(data[position : position + 4])
+        position += 4 if part == "number of keys" else 4 + length
+    tag_length = len(data) - position  # some ciphers append an authentication tag
+    return data.startswith(_OPENSSH_MAGIC) and tag_length in (0, 16)
 
 
 def _first_der_value(data: bytes) -> bytes | None:

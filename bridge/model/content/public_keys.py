@@ -9,12 +9,28 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass
+from enum import StrEnum
 from typing import TypeVar
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.content.flaws import DamageSign
 
 _File = TypeVar("_File")
+
+
+class Loadable(StrEnum):
+    """A kind of PEM block that a program can load from a file as it stands."""
+
+    CERTIFICATE = "certificate"
+    PRIVATE_KEY = "private_key"
+    ANY_BLOCK = "any_block"
+
+
+_SIGN_OF_LOSS = {
+    Loadable.CERTIFICATE: DamageSign.NO_CERTIFICATE,
+    Loadable.PRIVATE_KEY: DamageSign.NO_KEY,
+    Loadable.ANY_BLOCK: DamageSign.NO_PEM,
+}
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -27,12 +43,14 @@ class FileKeys:
         private_keys: Those of the private keys that can be read.
         expires: When the last of those certificates ends, seconds since the epoch; None for a
             bundle of CAs, which outlives its first.
+        loadable: The kinds that OpenSSL or ssh can load; none if the blocks are embedded.
     """
 
     certificates: tuple[str, ...] = ()
     private_keys: tuple[str, ...] = ()
     expires: float | None = None
     is_self_signed: bool = False
+    loadable: tuple[Loadable, ...] = ()
 
     @property
     def public_keys(self) -> set[str]:
@@ -43,7 +61,7 @@ class FileKeys:
 NO_KEYS = FileKeys()
 
 KeysByFile = Mapping[str, FileKeys]
-"""The keys of a version. Files without a certificate or private key are left out."""
+"""The keys of a version. Files without a public key or a loadable block are left out."""
 
 
 def write_keys(keys: KeysByFile | None) -> str:
@@ -61,6 +79,7 @@ def read_keys(text: str) -> KeysByFile | None:
                 private_keys=tuple(map(str, raw["private_keys"])),
                 expires=None if raw["expires"] is None else float(raw["expires"]),
                 is_self_signed=bool(raw["is_self_signed"]),
+                loadable=tuple(map(Loadable, raw["loadable"])),
             )
             for file, raw in json.loads(text).items()
         }
@@ -79,6 +98,13 @@ def lone_halves(keys: KeysByFile | None) -> set[str]:
     if not keys or paired_keys(keys):
         return set()
     return {key for in_file in keys.values() for key in in_file.public_keys}
+
+
+def no_longer_loadable(before: KeysByFile, after: KeysByFile) -> Iterator[tuple[str, DamageSign]]:
+    """Yield each file of ``after`` from which a program can no longer load what it could before."""
+    for file, new in after.items():
+        if lost := [k for k in before.get(file, NO_KEYS).loadable if k not in new.loadable]:
+            yield file, _SIGN_OF_LOSS[lost[0]]
 
 
 def broken_halves(

@@ -1,5 +1,7 @@
 """A certificate that cannot work is held, but only where the one in use passed that same test."""
 
+import json
+import textwrap
 from dataclasses import replace
 
 import pytest
@@ -171,3 +173,62 @@ def test_halves_whose_spelling_was_approved_rotate_freely():
     bench.settle()
     bench.rotate("tls", cert=THIRD.cert, key=THIRD.key.replace("\n", "\\n"))
     assert pairs_in_specs(bench)[-1] == {THIRD.cert, THIRD.key.replace("\n", "\\n")}
+
+
+SSH_KEY, NEXT_SSH_KEY = OLD.ssh_key, NEW.ssh_key
+SSH_LINES = NEXT_SSH_KEY.splitlines(keepends=True)
+UNLOADABLE = {
+    "a certificate as a JSON string": (OLD.cert, json.dumps(NEW.cert)),
+    "a certificate in YAML": (OLD.cert, "crt: |\n" + textwrap.indent(NEW.cert, "  ")),
+    "a JSON string for one after text": ("www\n" + OLD.cert, json.dumps(NEW.cert)),
+    "an indented issuer": (OLD.cert, f"www\n{NEW.cert}{textwrap.indent(ISSUER.cert, ' ')}"),
+    "a key in place of a CA": (ISSUER.cert, NEW.key),
+    "a key as a JSON string": (OLD.key, json.dumps(NEW.key)),
+    "a file's name for an encrypted key": (OLD.encrypted_key, "tls.key"),
+    "a public key in quotes": (OLD.public_key, f'"{NEW.public_key}"'),
+    "text before an OpenSSH key": (SSH_KEY, "deploy key\n" + NEXT_SSH_KEY),
+    "an OpenSSH key as a JSON string": (SSH_KEY, json.dumps(NEXT_SSH_KEY)),
+    "an OpenSSH key without a line": (SSH_KEY, "".join(SSH_LINES[:3] + SSH_LINES[4:])),
+    "an OpenSSH key without its last newline": (SSH_KEY, NEXT_SSH_KEY.strip()),
+    "the .pub file": (SSH_KEY, "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAA deploy\n"),
+}
+
+
+@pytest.mark.parametrize("max_versions", [10, 1])
+@pytest.mark.parametrize(("old", "new"), UNLOADABLE.values(), ids=UNLOADABLE)
+def test_a_file_that_its_reader_can_no_longer_load_waits_for_an_approval(old, new, max_versions):
+    bench = Operated(entry("pem", "tls"), tls={"pem": old})
+    bench.vault.put("tls", {"pem": new})
+    if max_versions == 1:
+        del bench.vault.documents["tls"]["versions"]["1"]
+    bench.settle()
+    assert (shown(bench, "pem"), bench.values) == (HELD, [old])
+    bench.run("approve pem --wait")
+    assert bench.values == [new]
+
+
+LOADABLE = {
+    "text before a certificate": (OLD.cert, f" 0 s:CN=www\n{NEW.cert} 1 s:CN=ca\n{ISSUER.cert}"),
+    "from PEM to OpenSSH": (OLD.key, NEXT_SSH_KEY),
+    "from OpenSSH to PEM": (SSH_KEY, NEW.key),
+    "a key with headers": (OLD.key, NEW.key.replace("\n", "\nProc-Type: 4,ENCRYPTED\n\n", 1)),
+    "a certificate in place of a public key": (OLD.public_key, NEW.cert),
+    "a JSON string as before": (json.dumps(OLD.cert), json.dumps(NEW.cert)),
+    "TOML without the last newline": (f'a = """\n{OLD.cert}"""', f'a = """\n{NEW.cert.strip()}"""'),
+    "a shorter chain in dotenv": (f"A='{OLD.cert}{ISSUER.cert}'", f"A='{NEW.cert}'"),
+}
+
+
+@pytest.mark.parametrize(("old", "new"), LOADABLE.values(), ids=LOADABLE)
+def test_a_file_that_offers_what_it_did_is_not_held(old, new):
+    bench = Operated(entry("pem", "tls"), tls={"pem": old})
+    bench.rotate("tls", pem=new)
+    assert (shown(bench, "pem"), bench.values) == (SOUND, [new])
+
+
+def test_a_new_template_may_embed_what_was_a_pem_file():
+    bench = serving()
+    bench.configure(secrets=(entry("tls", format=Format.JSON),))
+    bench.restart()
+    bench.rotate("tls", cert=NEW.cert, key=NEW.key)
+    assert (shown(bench), json.loads(bench.values[0])["cert"]) == (SOUND, NEW.cert)

@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 import yaml
-from cryptography.hazmat.primitives import serialization
 
 from bridge.model.content.certificates import certificate_flaws, public_keys_in
 from bridge.model.content.flaws import DamageSign, describe_flaws
@@ -56,6 +55,20 @@ def test_only_the_first_certificate_of_a_file_makes_a_pair():
         assert signs("".join(parts)) == signs(*parts) == set()
         leads = next(part for part in parts if part != KEY) == CERT
         assert breaks_pair([OLD.cert + OLD.key], ["".join(parts)]) != leads
+
+
+def test_text_before_a_chain_does_not_excuse_a_leaf_that_is_last():
+    former = OLD.cert, OLD.key
+    assert breaks_pair(former, (f"www\n{ISSUER.cert}{CERT}", KEY))
+    assert breaks_pair(former, (f"issuer\n{ISSUER.cert}leaf\n{CERT}", KEY))
+    assert not breaks_pair(former, (f"www\n{CERT}{ISSUER.cert}", KEY))
+
+
+def test_the_order_of_openvpn_s_sections_means_nothing():
+    profile = "client\n<ca>\n{}</ca>\n<cert>\n{}</cert>\n<key>\n{}</key>\n".format
+    former = [profile(ROOT.cert, OLD.cert, OLD.key)]
+    assert breaks_pair(former, [profile(ROOT.cert, CERT, OLD.key)])
+    assert not breaks_pair(former, [profile(ROOT.cert, CERT, KEY)])
 
 
 SOUND = {
@@ -145,9 +158,7 @@ def test_a_variable_called_subject_is_no_text_of_openssl():
     assert signs(dotenv({"subject": "peer", "PEM": CERT.strip()})) == set()
 
 
-SSH_KEY = NEW.private_key.private_bytes(
-    serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, serialization.NoEncryption()
-).decode()
+SSH_KEY = NEW.ssh_key
 SSH_KEYS = {
     "as written": (SSH_KEY, True),
     "a further newline": (SSH_KEY + "\n", True),
@@ -169,6 +180,17 @@ def test_an_openssh_key_is_judged_as_ssh_does(text, works, tmp_path):
         file.write_bytes(text.encode())
         read = subprocess.run(["ssh-keygen", "-y", "-f", file], capture_output=True, check=False)
         assert (read.returncode == 0) == works
+
+
+@pytest.mark.skipif(not shutil.which("ssh-keygen"), reason="needs OpenSSH")
+@pytest.mark.parametrize("cipher", [None, "aes256-ctr", "aes256-gcm@openssh.com"])
+def test_a_key_from_ssh_keygen_is_whole_until_lines_are_missing(cipher, tmp_path):
+    options = ["-N", "passphrase", "-Z", cipher, "-a", "1"] if cipher else ["-N", ""]
+    subprocess.run(["ssh-keygen", "-qt", "ed25519", "-f", tmp_path / "key", *options], check=True)
+    lines = (tmp_path / "key").read_text().splitlines(keepends=True)
+    assert signs("".join(lines)) == set()
+    for start in range(1, len(lines) - 2):
+        assert signs("".join(lines[:start] + lines[start + 2 :])) == {DamageSign.UNREADABLE}
 
 
 BROKEN = {
