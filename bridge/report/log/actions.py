@@ -22,6 +22,7 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import rotation_name
@@ -84,6 +85,8 @@ class ActionLog:
             return
         by_name = {condition.name: condition for condition in conditions}
         for version in tuple(self._labelled_unused.values()):
+            if self._view.pending_request(RequestCommand.ROLLBACK, version.secret):
+                continue  # services may be about to return to it
             message = "no service or task uses it"
             condition = by_name.get(version.secret)
             fields = dict(condition.unused_fields).get(version.name, ()) if condition else ()

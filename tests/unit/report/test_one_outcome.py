@@ -127,6 +127,23 @@ def test_status_frees_nothing_while_a_rollback_is_asked_for():
     assert (secret["unused"], secret["unused_names"]) == ([], [])
 
 
+def test_the_log_frees_nothing_if_a_rollback_is_asked_for_just_after_the_label():
+    day = Outputs()
+    day.vault.write("db", "second")
+    ended = day.an_action_has_ended
+
+    def roll_back_after_the_label(outcome):
+        ended(outcome)
+        if getattr(outcome.action, "log_event", None) == "unused":
+            day.an_action_has_ended = ended
+            day.operator.rollback("db", None, "")
+
+    day.an_action_has_ended = roll_back_after_the_label
+    day.seconds_pass(40)
+    assert day.an_action_has_ended == ended
+    assert 1 not in day.unused_in_log()
+
+
 def test_the_log_names_a_value_that_wait_frees_even_if_it_is_pruned_at_once():
     day = Outputs()
     day.desired = replace(day.desired, retain=Retain(1, 0.0))
