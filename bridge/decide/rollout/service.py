@@ -24,7 +24,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.health import Health
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, Task
 from bridge.model.swarm.task_history import TaskHistory
-from bridge.model.text.times import parse_seconds
 
 _SLOW_FAILURE = 30.0
 
@@ -204,7 +203,7 @@ class ServiceRollout:
         A rollback that fails too would then cost as long. For tasks that crash at once it costs
         seconds, and gives a clear verdict.
         """
-        began = (parse_seconds(change.record.at) for change in self.status.changes)
+        began = (change.began_at for change in self.status.changes)
         return self.health.is_down and any(at + _SLOW_FAILURE < self.context.now for at in began)
 
     @property

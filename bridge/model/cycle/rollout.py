@@ -49,6 +49,11 @@ class SecretChange:
         return self.version.secret
 
     @property
+    def began_at(self) -> float:
+        """When the bridge began this rollout."""
+        return parse_seconds(self.record.at)
+
+    @property
     def baseline_ids(self) -> frozenset[str]:
         """The ids of the Docker secrets that a rollback would put back."""
         return self.record.baseline_ids
@@ -80,7 +85,7 @@ class SecretChange:
 
         The result is False for a rollback.
         """
-        is_later = parse_seconds(self.record.at) >= failed_at
+        is_later = self.began_at >= failed_at
         return is_later and self.was_unhealthy and not self.record.is_rollback
 
     def matches_task_template(self, service: Service) -> bool:

@@ -319,7 +319,7 @@ def _exclude_already_baked_changes(
     if latest.is_rollback or was_stopped or whole_wait <= short_bake_of(settings):
         return list(changes)
     since = parse_seconds(latest.at) - short_bake_of(settings)
-    return [change for change in changes if parse_seconds(change.record.at) > since]
+    return [change for change in changes if change.began_at > since]
 
 
 def _status_without_rollback_target(rollout: ServiceRollout, changes: _Changes) -> RolloutStatus:

@@ -138,7 +138,7 @@ def crashed_before_update(rollout: ServiceRollout, changes: Sequence[SecretChang
     between two crashes.
     """
     for change in changes:
-        since = parse_seconds(change.record.at) - RECOVERY_PERIOD
+        since = change.began_at - RECOVERY_PERIOD
         if change.baseline_ids and rollout.health.has_crashed(
             having=change.baseline_ids, after=since
         ):
