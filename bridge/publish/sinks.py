@@ -11,7 +11,7 @@ from bridge.runtime.logs import Log
 
 
 def create_sinks(heartbeat: Heartbeat, log: Log) -> tuple[Sink, ...]:
-    """Return all sinks. None publishes anything before it is configured.
+    """Return all sinks. No sink publishes anything before it is configured.
 
     Args:
         heartbeat: The source of the bridge's liveness.

@@ -1,4 +1,7 @@
-"""Reads certificates and private keys. Import lazily: ``cryptography`` is slow."""
+"""Reads the public keys of certificates and private keys: the two are a pair if those are equal.
+
+Import lazily: ``cryptography`` is slow.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,11 @@
-"""Derives the view for decisions from each read, and repeats the work only for what has changed."""
+"""Derives the view for decisions from each read, and repeats the work only for what has changed.
+
+Deriving adds two things to a read: the version that each of a service's Docker secrets holds, even
+if it is an alias or one of several files, and whether the service is a server, a worker or a job.
+The result always equals that of deriving the whole read. To get there faster, the changed objects
+and those that they refer to form a group. Only that is derived, and replaces its part of the former
+result. A secret that services outside the group use too is *shared*: what they add to it is kept.
+"""
 
 from __future__ import annotations
 
