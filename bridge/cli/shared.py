@@ -274,8 +274,11 @@ _COMMANDS_ON_EDITED_CONFIG = frozenset(("check", "plan", "policy", "sync", "adop
 """Commands that read the operator's file, even if the stack was deployed with another."""
 
 
-def _runs_inside_bridge_task() -> bool:
-    return bool(os.environ.get("BRIDGE_HOST") and this_container())
+def _has_deployed_file_instead_of_edit(config: str, arguments: dict[str, Any]) -> bool:
+    """Return whether a command that is meant for an edit runs inside a bridge's task."""
+    if arguments.get("copy") or arguments.get("engine"):
+        return False
+    return bool(os.path.ismount(config) and os.environ.get("BRIDGE_HOST") and this_container())
 
 
 class _Command(click.Command):
@@ -311,7 +314,7 @@ class _Command(click.Command):
                 options.config, str(self.name), ctx.params, reads_edits=reads_edits
             )
             ctx.obj = replace(options, config=config)
-        elif reads_edits and os.path.ismount(options.config) and _runs_inside_bridge_task():
+        elif reads_edits and _has_deployed_file_instead_of_edit(options.config, ctx.params):
             say("Note: this is the deployed configuration, not an edit on the manager.", err=True)
         return super().invoke(ctx)
 
