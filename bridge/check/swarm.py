@@ -133,9 +133,12 @@ def check_swarm(
         nodes,
         on_host_network,
     )
-    yield from _check_hand_made_secrets(
-        Context(resolved.desired, World(vault, view), Memory(), now)
-    )
+    context = Context(resolved.desired, World(vault, view), Memory(), now)
+    reports = report_hand_made_secrets_in_use(context.hand_made, context.instance, context.swarm)
+    for report in (*reports.holds, *reports.notices):
+        # Only a warning, since pipelines run `check` before the deploy that cures it.
+        steps = format_steps(report.steps, report.secret, report.service)
+        yield Finding(Level.WARNING, report.service, f"{report.message}: {steps}")
     yield from check_label_requests(desired, resolved.holds)
 
 
@@ -160,14 +163,6 @@ def _check_task_history_limit(info: Json | None) -> Iterator[Finding]:
             " regular exit may count as a crash: `docker swarm update --task-history-limit 5`"
         )
         yield Finding(Level.WARNING, "docker", message)
-
-
-def _check_hand_made_secrets(context: Context) -> Iterator[Finding]:
-    reports = report_hand_made_secrets_in_use(context.hand_made, context.instance, context.swarm)
-    for report in (*reports.holds, *reports.notices):
-        # Only a warning, since pipelines run `check` before the deploy that cures it.
-        steps = format_steps(report.steps, report.secret, report.service)
-        yield Finding(Level.WARNING, report.service, f"{report.message}: {steps}")
 
 
 def check_label_requests(desired: Desired, holds: Iterable[Hold]) -> Iterator[Finding]:

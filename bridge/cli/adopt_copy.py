@@ -299,13 +299,11 @@ def read_local_task_files(host: str, data_folder: str, value: ValueInUse) -> Ite
 
 def shell_command_to_archive_secret_files(values: Iterable[ValueInUse], this_node: str) -> str:
     """Return a shell command that prints the engines' copies of values, as tar archives."""
-    files_by_node: dict[str, list[str]] = {}
-    for value in values:
-        # With a pattern, the command still works after the task has restarted.
-        file = _secret_path_below_docker_root_dir("*", encode.shell(value.docker.id))
-        files_by_node.setdefault(value.files[0].node, []).append(file)
+    ids_by_node = group_by_key((value.files[0].node, value.docker.id) for value in values)
     commands = []
-    for node, files in sorted(files_by_node.items()):
+    for node, ids in sorted(ids_by_node.items()):
+        # With a pattern, the command still works after the task has restarted.
+        files = (_secret_path_below_docker_root_dir("*", encode.shell(each)) for each in ids)
         script = 'cd "$(docker info -f {{.DockerRootDir}})" && tar -cf - ' + " ".join(files)
         shell = "sudo sh" if node == this_node else encode.shell("ssh", f"root@{node}", "sh")
         commands.append(f"echo {encode.shell(script)} | {shell}")

@@ -77,7 +77,9 @@ def adopt_secrets(
             if adoptable:
                 requests = operator.adoption_requests(matches, reason)
                 restarts = _forecast_restarts(configuration, vault, requests, dry_run=dry_run)
-        _warn_of_harmful_restarts(configuration, view, adoptable)
+        resolved = resolve_without_vault(configuration.desired, view)
+        ids = {name: [each.docker.id for each in compared] for name, compared in adoptable.items()}
+        print_each_finding(check_for_harmful_restarts(resolved, view, ids), console(stderr=True))
         is_requested = bool(adoptable) and not dry_run
         if is_requested:
             print_progress = say_nothing if options.as_json else say
@@ -110,17 +112,6 @@ def _forecast_restarts(
             err=True,
         )
     return forecast.restarts
-
-
-def _warn_of_harmful_restarts(
-    configuration: Configuration,
-    view: SwarmView,
-    adoptable: Mapping[str, tuple[HandMadeComparison, ...]],
-) -> None:
-
-    desired = resolve_without_vault(configuration.desired, view)
-    ids = {name: [each.docker.id for each in compared] for name, compared in adoptable.items()}
-    print_each_finding(check_for_harmful_restarts(desired, view, ids), console(stderr=True))
 
 
 def _print_result(
@@ -232,9 +223,8 @@ def _unadoptable_secrets(secret: DesiredSecret, view: SwarmView) -> list[DockerS
 
 def _describe_unadoptable_in_use(secret: DesiredSecret, view: SwarmView) -> str | None:
     """Say what becomes of the services whose Docker secrets cannot be adopted; None without any."""
-    users: set[str] = set()
-    for docker in _unadoptable_secrets(secret, view):
-        users.update(service.name for service in view.services_by_secret[docker.id])
+    in_use = _unadoptable_secrets(secret, view)
+    users = {service.name for docker in in_use for service in view.services_by_secret[docker.id]}
     if not users:
         return None
     in_entry = {mapping.service for mapping in secret.services}

@@ -329,9 +329,9 @@ def _load_configuration_for_request(
     except ConfigError as error:
         if not urgent:
             raise
-        swarm_settings = load_instance_and_docker_settings(options.config, os.environ, error)
+        instance, docker = load_instance_and_docker_settings(options.config, os.environ, error)
         say(f"{error}\nThis command does not need the rest of the file.", err=True)
-        return None, Desired(instance=swarm_settings.instance, secrets=()), swarm_settings.docker
+        return None, Desired(instance=instance, secrets=()), docker
     return configuration, configuration.desired, configuration.settings.docker
 
 

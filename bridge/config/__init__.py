@@ -3,14 +3,12 @@
 from bridge.config.editor_schema import json_schema
 from bridge.config.load import (
     Configuration,
-    SwarmOnlyConfig,
     load,
     load_instance_and_docker_settings,
 )
 
 __all__ = [
     "Configuration",
-    "SwarmOnlyConfig",
     "json_schema",
     "load",
     "load_instance_and_docker_settings",

@@ -26,10 +26,12 @@ def docker_settings_from_environment(environ: Mapping[str, str]) -> tuple[dict[s
     home = environ.get("HOME") or os.path.expanduser("~")  # noqa: PTH111 - Path's may raise
     folder = Path(environ.get("DOCKER_CONFIG") or f"{home}/.docker").absolute()
     if host := environ.get("DOCKER_HOST", "").strip():
+        if "://" not in host and not host.lower().startswith(("/", "unix:/")):
+            host = f"tcp://{host}"  # as `docker` reads host:port
         uses_tls = environ.get("DOCKER_TLS_VERIFY") or environ.get("DOCKER_TLS")
         certificates = Path(environ.get("DOCKER_CERT_PATH") or folder).absolute()
         return _docker_host_and_tls_settings(
-            _with_scheme(host), certificates if uses_tls else None
+            host, certificates if uses_tls else None
         ), "$DOCKER_HOST"
     name = environ.get("DOCKER_CONTEXT") or _current_context(folder / "config.json")
     if name in ("", "default"):
@@ -41,13 +43,6 @@ def docker_settings_from_environment(environ: Mapping[str, str]) -> tuple[dict[s
     except (OSError, ValueError, LookupError, TypeError):
         raise _context_error(origin, f"it is missing or unreadable in {folder}") from None
     return _docker_host_and_tls_settings(host, folder / "contexts/tls" / key / "docker"), origin
-
-
-def _with_scheme(host: str) -> str:
-    """Read ``host:port`` as `docker` does. A socket's path stays one."""
-    if "://" in host or host.lower().startswith(("/", "unix:/")):
-        return host
-    return f"tcp://{host}"
 
 
 def _current_context(config: Path) -> str:

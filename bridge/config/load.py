@@ -90,14 +90,6 @@ class Configuration:
     ignored_variables: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class SwarmOnlyConfig:
-    """The instance name and the engine: the minimum that an operator's command needs."""
-
-    instance: str
-    docker: DockerSettings
-
-
 def load(file: str, environ: Mapping[str, str]) -> Configuration:
     """Read and check a configuration file.
 
@@ -155,7 +147,7 @@ def configuration_of(source: YamlDocument, environ: Mapping[str, str]) -> Config
 
 def load_instance_and_docker_settings(
     file: str, environ: Mapping[str, str], errors: ConfigError
-) -> SwarmOnlyConfig:
+) -> tuple[str, DockerSettings]:
     """Read the instance name and the engine from a file that has errors elsewhere.
 
     An incident must not wait for a half-edited file. An unknown top-level key may be a misspelling
@@ -175,7 +167,7 @@ def load_instance_and_docker_settings(
     instance = data.get("instance") or schema.Document.model_fields["instance"].default
     docker = schema.Docker.model_validate(data.get("docker") or {})
     resolve_path = partial(resolve_path_in_folder, Path(file).absolute().parent)
-    return SwarmOnlyConfig(str(instance), _build_docker_settings(docker, resolve_path))
+    return str(instance), _build_docker_settings(docker, resolve_path)
 
 
 _BATCH_SIZE = 200

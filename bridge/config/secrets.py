@@ -97,8 +97,7 @@ def _settings_of_listed_services(data: Mapping[str, Any]) -> Iterator[tuple[str,
     """Yield the secret, service, key and value wherever a listed service has one of the keys."""
     for secret, section in as_mapping(data.get("secrets")).items():
         for service, files in as_mapping(as_mapping(section).get("services")).items():
-            entries = files if isinstance(files, list) else [files]
-            for entry in map(as_mapping, entries):
+            for entry in map(as_mapping, _as_list(files)):
                 for key in _KEYS:
                     if entry.get(key) is not None:
                         yield secret, service, key, entry[key]
@@ -259,7 +258,7 @@ class Service(ServiceKeys):
     """Octal permission bits with their leading zero. A new file has `"0444"`."""
 
 
-def _as_list(value: object) -> object:
+def _as_list(value: object) -> list[object]:
     return value if isinstance(value, list) else [value]
 
 

@@ -164,7 +164,10 @@ def _describe_syntax_error(error: yaml.YAMLError, text: str) -> tuple[int, str]:
     lines = text.split("\n", line)[:line] or [""]
     if re.match(r"[ -]*\t", lines[-1]) or repr("\t") in problem:
         return line, "not YAML: a tab stands where YAML takes spaces only"
-    return line, f"not YAML: {_without_quoted_file_text(problem)}{_syntax_error_hint(lines)}"
+    # These two quote only YAML's punctuation. Any other quote may be part of a credential.
+    if not problem.startswith(("did not find expected", "could not find expected")):
+        problem = problem.split("'", 1)[0].removesuffix("but found ").rstrip(" ,:")
+    return line, f"not YAML: {problem}{_syntax_error_hint(lines)}"
 
 
 def _syntax_error_hint(lines: list[str]) -> str:
@@ -188,13 +191,6 @@ def _describe_invisible_character(text: str) -> str:
             name = unicodedata.name(letter, "control character")
             return f"the invisible character U+{ord(letter):04X} ({name})"
     return ""
-
-
-def _without_quoted_file_text(problem: str) -> str:
-    """Drop the text that PyYAML quotes from the file: it may be part of a credential."""
-    if problem.startswith(("did not find expected", "could not find expected")):
-        return problem  # quotes YAML's own punctuation
-    return problem.split("'", 1)[0].removesuffix("but found ").rstrip(" ,:")
 
 
 def yaml_text_with_key_added(text: str, parent: Key, name: str, value: str) -> str | None:

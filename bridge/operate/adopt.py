@@ -32,7 +32,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.requests import AdoptionMatch, OperatorRequest
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import hand_made_base_names
-from bridge.model.versions.source import Identity, Source
+from bridge.model.versions.source import Identity
 from bridge.observe.vault.read import read_vault_view
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
@@ -187,8 +187,15 @@ def _match_versions(
     Raises:
         CannotAdopt: None of them has Vault's current version.
     """
-    current, readable = _current_and_readable_versions(vault, secret.source, now)
-    for identity in readable:
+    source = secret.source
+    document = kind_of(source).read_metadata(vault, source, with_retries=True)
+    _, current = source.current(document, now)
+    if not isinstance(current, Identity):
+        raise CannotAdopt(
+            current[1] if current else f"{source} has no version",
+            hint="write the value that services use now to it",
+        )
+    for identity in source.versions(document, now):
         match = mirrored.get(identity)
         is_needed = identity == current and not match
         data, warning = _render_version(vault, secret, identity, needed=is_needed)
@@ -235,20 +242,6 @@ def _with_further_match(
             result, near=MatchExceptForNewline(identity.version, match.id if match else None)
         )
     return result
-
-
-def _current_and_readable_versions(
-    vault: Vault, source: Source, now: float
-) -> tuple[Identity, tuple[Identity, ...]]:
-    """Return Vault's current version, and all that can be read, newest first."""
-    document = kind_of(source).read_metadata(vault, source, with_retries=True)
-    _, current = source.current(document, now)
-    if isinstance(current, Identity):
-        return current, source.versions(document, now)
-    raise CannotAdopt(
-        current[1] if current else f"{source} has no version",
-        hint="write the value that services use now to it",
-    )
 
 
 def _render_version(

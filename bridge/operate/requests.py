@@ -195,22 +195,12 @@ class Operator:
         put |= _request_labels(dict.fromkeys(effect.released, request), view)
         if view.has_lost_state_config(self._desired.instance):
             put |= _LOST_AUDIT_HEAD
+        since = self._clock() - RESUME_RECORDED_SECONDS
+        outdated = [n for n, earlier in view.resumed.items() if parse_seconds(earlier.at) < since]
         self._write_state_labels(
-            put, [*map(pause_label, effect.pauses), *self._outdated_resume_labels(view)]
+            put, [*map(pause_label, effect.pauses), *map(resumed_label, outdated)]
         )
         return self._format_reply(*effect.said) if effect.released else "\n".join(effect.said)
-
-    def _outdated_resume_labels(self, view: SwarmView) -> list[str]:
-        """Return the labels that name who lifted a pause, once they are old enough.
-
-        The limit is ``RESUME_RECORDED_SECONDS``.
-        """
-        since = self._clock() - RESUME_RECORDED_SECONDS
-        return [
-            resumed_label(name)
-            for name, resumption in view.resumed.items()
-            if parse_seconds(resumption.at) < since
-        ]
 
     def adopt(
         self,

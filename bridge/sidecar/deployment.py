@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from difflib import unified_diff
 from functools import cached_property
@@ -344,10 +344,9 @@ def describe_undeployed_edit(
 
 
 def has_hand_made_secret_named_like_entry(
-    engine: OperatorEngine, entries: Iterable[DesiredSecret]
+    engine: OperatorEngine, entries: Collection[DesiredSecret]
 ) -> bool:
     """Return whether a Docker secret that no bridge manages is named after one of the entries."""
-    entries = tuple(entries)
     for name, secret in engine.secrets().items():
         is_managed = any(label.startswith(PREFIX) for label in secret["Spec"].get("Labels") or ())
         if not is_managed and any(match_hand_made_name(entry, name) for entry in entries):

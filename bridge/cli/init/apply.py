@@ -73,7 +73,7 @@ def apply_to_vault(
         warnings = mount_warnings(grant.admin, configuration, existing=given.existing)
         say("\n".join([*grant.preview_lines(), *warnings]), err=True)
         written = write_files()
-        if grant.writes_something and on_terminal() and not given.yes:
+        if (grant.new or grant.other or grant.missing) and on_terminal() and not given.yes:
             click.confirm("Write this?", abort=True, err=True)
         grant.carry_out(lambda line: say(line, err=True))
         steps = list(_login_summary_and_next_steps(grant, answers, given, configuration, login))

@@ -140,11 +140,6 @@ class PendingVaultSetup:
             state = "new" if part in self.missing else "already exists, and is kept"
             yield f"{self.store.name(part)}: {state}"
 
-    @property
-    def writes_something(self) -> bool:
-        """Whether anything is left to write."""
-        return bool(self.new or self.other or self.missing)
-
     def carry_out(self, log: Callable[[str], None]) -> None:
         """Write each item separately, so that a second run can continue after an error.
 

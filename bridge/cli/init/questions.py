@@ -111,7 +111,6 @@ def collect_answers(given: InitOptions, folder: Path) -> Answers:
     """
     from bridge.setup.first_config import Answers, InitialSecret
 
-    terminal = on_terminal()
     given = ask_for_address_auth_and_run_as(given)
     # If the options name any secret, prompt neither for the mount nor for more secrets.
     has_secrets = given.secrets or given.databases
@@ -119,7 +118,7 @@ def collect_answers(given: InitOptions, folder: Path) -> Answers:
         "secret" if has_secrets else _ask("", "Where the KV engine is mounted", "secret")
     )
     secrets = given.secrets
-    while terminal and not has_secrets:
+    while on_terminal() and not has_secrets:
         line = click.prompt(
             "A secret, as NAME=PATH:FIELD@SERVICE (empty: no more)",
             default="",

@@ -35,7 +35,6 @@ from bridge.setup.first_config import (
 from bridge.sidecar import publishing
 from bridge.sidecar.guarding import is_guarded, stack_with_guard
 from bridge.sidecar.launcher import MODE, PYTHON, Launcher
-from bridge.sidecar.publishing import TOKEN
 
 
 def launcher_for(config: Path, answers: Answers, given: InitOptions) -> Launcher | None:
@@ -180,7 +179,8 @@ def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iter
     program = encode.shell("vault-bridge", *(("-c", config) if config != DEFAULT_CONFIG else ()))
     if answers.publish:
         yield f"The status page will be at port {answers.publish} of each manager."
-        yield f"Log in with any name, and the content of {Path(answers.folder, TOKEN)} as password."
+        token = Path(answers.folder, publishing.TOKEN)
+        yield f"Log in with any name, and the content of {token} as password."
     entries = (*answers.secrets, *answers.databases)
     if aliases := ", ".join(entry.name for entry in entries if answers.has_alias(entry)):
         adopt = f"{launcher.file.name if launcher else program} adopt"
@@ -273,10 +273,3 @@ def find_existing_login(
     # Without any part of this method's credential, a running bridge logs in by another method.
     is_deployed = f"{stack}_bridge" in services and bool(parts - {"ca"})
     return ExistingLogin(parts, is_deployed)
-
-
-def replace_haproxy_with_guard_if_requested(launcher: Launcher, given: InitOptions) -> None:
-    """Replace HAProxy in an existing stack file if that is asked for; other edits stay."""
-    file = launcher.stack_file
-    if given.adds_guard_by_editing and file.exists() and not has_guard(file):
-        replace_haproxy_with_guard(launcher)

@@ -67,7 +67,9 @@ def initialize(options: Options, given: InitOptions) -> None:
     launcher = init_stack.launcher_for(Path(options.config), answers, given)
     modes: dict[Path, int] = {}
     if launcher:
-        init_stack.replace_haproxy_with_guard_if_requested(launcher, given)
+        edits_stack = given.adds_guard_by_editing and stack_file.exists()
+        if edits_stack and not init_stack.has_guard(stack_file):
+            init_stack.replace_haproxy_with_guard(launcher)
         stack_files, modes = init_stack.stack_files_to_write(
             launcher, answers, given, configuration
         )

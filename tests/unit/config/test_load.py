@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
-from bridge.config import SwarmOnlyConfig, json_schema, load, load_instance_and_docker_settings
+from bridge.config import json_schema, load, load_instance_and_docker_settings
 from bridge.config.rules import cross_key_errors
 from bridge.config.yaml_file import YamlDocument
 from bridge.errors import ConfigError
@@ -613,15 +613,15 @@ def test_instance_and_docker_load_despite_errors_elsewhere(read: Read) -> None:
     """They do not load if the error may concern one of these two keys."""
     swarm = "instance: prod\ndocker: {host: 'unix:///x', ca_file: ca.pem}\n"
 
-    def part(text: str) -> SwarmOnlyConfig:
+    def part(text: str):
         with pytest.raises(ConfigError) as raised:
             read(text)
         return load_instance_and_docker_settings(str(read.file), {}, raised.value)
 
     for text in ("rollout: {max_inflight: 1}\n" + BASE, "vault: {adress: x}\n", "secrets: [1]\n"):
-        swarm_part = part(swarm + text)
-        assert (swarm_part.instance, swarm_part.docker.host) == ("prod", "unix:///x")
-        assert swarm_part.docker.ca_file == str(read.file.parent / "ca.pem")
+        instance, docker = part(swarm + text)
+        assert (instance, docker.host) == ("prod", "unix:///x")
+        assert docker.ca_file == str(read.file.parent / "ca.pem")
     for text in ("instanse: prod\n", "docker: {hots: x}\n", "instance: prod\n a: : b", "[1]"):
         with pytest.raises(ConfigError):
             part(BASE + text)
