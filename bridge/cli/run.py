@@ -6,6 +6,7 @@ import signal
 import sys
 import time
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -80,6 +81,7 @@ def run(options: Options) -> None:
                     rechecks=rechecks,
                 )
             ) as loop,
+            closing(loop),
             serving_queries(
                 configuration.desired.instance,
                 lambda: health_status(*heartbeat.snapshot()),

@@ -357,15 +357,16 @@ def open_loop(configuration: Configuration, vault: Vault | None = None) -> Itera
 
     session = vault or Vault.for_command(configuration.settings.vault)
     with (
-        nullcontext() if vault else closing(session),
         stopping_on_signals(Loop(configuration, vault=session)) as loop,
+        nullcontext() if vault else closing(session),  # no signal interrupts the logout
+        closing(loop),
     ):
         yield loop
 
 
 @contextmanager
 def stopping_on_signals(loop: Loop) -> Iterator[Loop]:
-    """Yield a loop that stops after its current action on SIGTERM and SIGINT, and close it."""
+    """Yield a loop that stops after its current action on SIGTERM and SIGINT."""
 
     def on_signal(*_: object) -> None:
         loop.stop()
@@ -375,7 +376,6 @@ def stopping_on_signals(loop: Loop) -> Iterator[Loop]:
     try:
         yield loop
     finally:
-        loop.close()
         for number, handler in previous_handlers.items():
             signal.signal(number, handler)
 
