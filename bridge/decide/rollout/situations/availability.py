@@ -248,13 +248,14 @@ def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> di
     service = rollout.service
     if service.runs_to_completion or not service.desired_tasks:
         return {}
+    label = WAS_UP + service.id
     if _are_all_desired_tasks_up(rollout) and not rollout.health.loop:
         start = measured_start_seconds(service, rollout.context)
-        return {WAS_UP + service.id: ServiceUpBeforeUpdate(rollout.context.now, start).write()}
+        return {label: ServiceUpBeforeUpdate(rollout.context.now, start).write()}
     # Copy the label, since the version that has it may be pruned before the outage ends.
-    for version, text in _versions_with_label(rollout, WAS_UP):
-        if version.secret == binding.name:
-            return {WAS_UP + service.id: text}
+    for version in binding.target.all_versions:
+        if version.read_from and label in version.read_from.labels:
+            return {label: version.read_from.labels[label]}
     return {}
 
 
