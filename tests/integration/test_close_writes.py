@@ -43,7 +43,8 @@ def test_a_user_and_a_password_in_two_entries_fail_and_are_corrected_together(la
 def test_three_quick_typos_leave_a_working_task(lab, action):
     script = f"grep -qs typo /run/secrets/password && sleep 3 && exit 3\ntouch /up\n{SLEEP}"
     check = {"Test": ["CMD", "ls", "/up"], "Interval": 5 * 10**8, "Retries": 60}
-    update = {"FailureAction": action, "Order": "stop-first"}
+    # Without a delay, Swarm may stop the next task before it has seen the failure of the first.
+    update = {"FailureAction": action, "Order": "stop-first", "Delay": 2 * 10**9}
     lab.service("api", command=["sh", "-c", script], Healthcheck=check, update=update)
     lab.secret("db", {"api": {"target": "password"}})
     lab.rotate("db")
