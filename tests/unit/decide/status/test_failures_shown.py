@@ -101,4 +101,4 @@ def test_the_verdict_on_a_service_is_the_first_failure_of_a_version():
         (Reason.ROLL_FAILED, None, True),
         (Reason.SERVICE_UNHEALTHY, "api", False),
     ]
-    assert failures[0].sentence("db_v2") == "db_v2 failed on web: protocol v2"
+    assert failures[0].sentence() == "v2 failed on web: protocol v2"
