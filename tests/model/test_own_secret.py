@@ -79,7 +79,8 @@ def test_a_bad_field_is_a_failure_and_its_correction_a_success(action, skips, ot
     application.patch(f2=POISON, **others)
     code, seen = wait(application, "app")
     assert code == Exit.ROLL_FAILED
-    assert [name for (_, name), v in seen[-1].items() if v.result == WaitResult.FAILED] == ["f2"]
+    failed = [name for (_, name), v in seen[-1].items() if v.result == WaitResult.FAILED]
+    assert failed == [*others, "f2"]  # the fields of one write fail together
     assert wait(application, "key")[0] == Exit.DONE
 
     application.cycles_come_to_rest()
