@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import islice
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from pydantic import ValidationError
 
@@ -32,8 +32,10 @@ from bridge.config.secrets import (
 )
 from bridge.config.yaml_file import YamlDocument, read_with_includes
 from bridge.errors import ConfigError, ConfigProblem
+from bridge.keys.base import Model
 from bridge.keys.locations import resolve_path_in_folder
 from bridge.keys.vault_variables import TOKEN, VaultVariables
+from bridge.model.configuration.auth import METHODS, Auth
 from bridge.model.configuration.desired import (
     ANY_FIELD,
     Content,
@@ -140,7 +142,7 @@ def configuration_of(source: YamlDocument, environ: Mapping[str, str]) -> Config
     desired = _build_desired_state(
         document, tuple(secrets), probes_of(document.verify, folder), rules
     )
-    warnings = config_warnings(source, document.vault.address)
+    warnings = config_warnings(source, settings)
     warnings += tuple(default_mount_warnings(source, desired, settings.vault))
     return Configuration(desired, settings, warnings, ignored)
 
@@ -166,8 +168,8 @@ def load_instance_and_docker_settings(
     fill_from_environment(data, environ)
     instance = data.get("instance") or schema.Document.model_fields["instance"].default
     docker = schema.Docker.model_validate(data.get("docker") or {})
-    resolve_path = partial(resolve_path_in_folder, Path(file).absolute().parent)
-    return str(instance), _build_docker_settings(docker, resolve_path)
+    folder = Path(file).absolute().parent
+    return str(instance), DockerSettings(**_keys_with_full_paths(docker, folder))
 
 
 _BATCH_SIZE = 200
@@ -406,7 +408,7 @@ def _build_settings(document: schema.Document, folder: Path) -> Settings:
     return Settings(
         vault=VaultSettings(
             address=vault.address,
-            auth=vault.auth.to_auth(resolve_path, policy),
+            auth=_build_login_method(vault.auth, folder, policy),
             namespace=vault.namespace or "",
             ca_file=resolve_path(vault.ca_file),
             cert_file=resolve_path(vault.cert_file),
@@ -424,10 +426,10 @@ def _build_settings(document: schema.Document, folder: Path) -> Settings:
             status=StatusSettings(**dict(vault.status)) if vault.status else None,
             requests=RequestSettings(**dict(vault.requests)) if vault.requests else None,
         ),
-        docker=_build_docker_settings(document.docker, resolve_path),
+        docker=DockerSettings(**_keys_with_full_paths(document.docker, folder)),
         poll_interval=document.poll.interval if isinstance(document.poll.interval, float) else None,
         poll_at_rest=document.poll.at_rest,
-        http=_build_http_settings(document.http, resolve_path) if document.http else None,
+        http=_build_http_settings(document.http, folder) if document.http else None,
         audit=audit,
         notify=tuple(
             _build_notification_receiver(notify, resolve_path) for notify in document.notify
@@ -439,16 +441,21 @@ def _build_custody_settings(custody: schema.Custody | None, policy: str) -> Cust
     return Custody(custody.token_role or policy, custody.provisional_ttl) if custody else None
 
 
-def _build_docker_settings(
-    docker: schema.Docker, resolve_path: Callable[[str | None], str]
-) -> DockerSettings:
-    return DockerSettings(
-        host=docker.host,
-        plaintext=docker.plaintext,
-        ca_file=resolve_path(docker.ca_file),
-        cert_file=resolve_path(docker.cert_file),
-        key_file=resolve_path(docker.key_file),
-    )
+def _keys_with_full_paths(section: Model, folder: Path) -> dict[str, Any]:
+    """Return a section's keys and values, with each file resolved against ``folder``."""
+    return {
+        key: resolve_path_in_folder(folder, value) if key.endswith("_file") else value
+        for key, value in section
+    }
+
+
+def _build_login_method(section: Model, folder: Path, default_role: str) -> Auth:
+    """Convert the section ``auth``, whose keys are named like the fields of its method."""
+    keys = _keys_with_full_paths(section, folder)
+    method = METHODS[keys.pop("method")]
+    if method.takes_role:
+        keys["role"] = keys["role"] or default_role
+    return cast("Auth", method(**keys))
 
 
 def _build_audit_settings(
@@ -458,17 +465,10 @@ def _build_audit_settings(
     return AuditSettings(resolve_path(audit.file), audit.on_failure == "hold", transit)
 
 
-def _build_http_settings(
-    http: schema.Http, resolve_path: Callable[[str | None], str]
-) -> HttpSettings:
-    host, port = listen_address(http.listen)
-    return HttpSettings(
-        host=host,
-        port=port,
-        cert_file=resolve_path(http.cert_file),
-        key_file=resolve_path(http.key_file),
-        token_file=resolve_path(http.token_file),
-    )
+def _build_http_settings(http: schema.Http, folder: Path) -> HttpSettings:
+    keys = _keys_with_full_paths(http, folder)
+    host, port = listen_address(keys.pop("listen"))
+    return HttpSettings(host=host, port=port, **keys)
 
 
 def _build_notification_receiver(

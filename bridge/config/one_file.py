@@ -81,9 +81,9 @@ _Dumper.add_representer(
 )
 
 
-def to_yaml(data: Json) -> str:
+def to_yaml(data: Json, *, sort_keys: bool = False) -> str:
     """Serialize configuration data as YAML."""
-    return dump(data, dumper=_Dumper)
+    return dump(data, dumper=_Dumper, sort_keys=sort_keys)
 
 
 def with_file_modes_as_strings(value: Any, key: str = "") -> Any:

@@ -23,8 +23,7 @@ from bridge.keys.base import Model
 from bridge.keys.durations import duration
 from bridge.keys.values import VaultFolder, docker_host
 from bridge.model.configuration.desired import Content
-from bridge.model.configuration.settings import is_loopback, listen_address
-from bridge.model.configuration.window import Window
+from bridge.model.configuration.settings import HttpSettings, Settings, is_loopback
 from bridge.model.swarm.service import mount_path_of, short_target
 from bridge.model.text.times import duration_text
 from bridge.model.versions.names import MAX_NAME, docker_base_name_of_file
@@ -43,10 +42,10 @@ def cross_key_errors(source: YamlDocument) -> list[ConfigProblem]:
     return [source.problem(key, message) for rule in _RULES for key, message in rule(source.data)]
 
 
-def config_warnings(source: YamlDocument, address: str) -> tuple[str, ...]:
+def config_warnings(source: YamlDocument, settings: Settings) -> tuple[str, ...]:
     """Return warnings about settings that are allowed but probably unintended."""
     warnings: list[tuple[Key, str]] = []
-    url = urlsplit(address)
+    url = urlsplit(settings.vault.address)
     if url.scheme == "http" and not is_loopback(url.hostname or ""):
         message = "tokens and values cross the network in clear text: use https://"
         warnings.append((("vault", "address"), message))
@@ -54,7 +53,7 @@ def config_warnings(source: YamlDocument, address: str) -> tuple[str, ...]:
         warnings.append((("secrets",), "no secret is configured, so there is nothing to do"))
     warnings += [(key, "no file matches this pattern") for key in source.unmatched]
     warnings += _differing_file_mode_warnings(source.data)
-    warnings += _exposed_http_port_warnings(source.data)
+    warnings += _exposed_http_port_warnings(settings.http)
     return tuple(str(source.problem(key, message)) for key, message in warnings)
 
 
@@ -70,21 +69,16 @@ def _differing_file_mode_warnings(data: dict[str, Any]) -> ValidationErrors:
             yield key, message
 
 
-def _exposed_http_port_warnings(data: dict[str, Any]) -> ValidationErrors:
-    http = as_mapping(data.get("http"))
-    try:
-        host, _ = listen_address(str(http.get("listen", "")))
-    except ValueError:
-        return  # the key is absent, or the schema reports it
-    if is_loopback(host):
+def _exposed_http_port_warnings(http: HttpSettings | None) -> ValidationErrors:
+    if http is None or http.local:
         return
-    if "token_file" not in http:
+    if not http.token_file:
         message = (
             "anyone who can reach this port sees the names of secrets and services, though no"
             " values: set `http.token_file`, or listen on localhost only, as in :9180"
         )
         yield ("http", "listen"), message
-    elif "cert_file" not in http:
+    elif not http.cert_file:
         message = "the token crosses the network in clear text: set `http.cert_file` and `key_file`"
         yield ("http", "listen"), message
 
@@ -111,18 +105,6 @@ def _key_pair_errors(section: str, settings: Mapping[str, Any]) -> ValidationErr
     for key, partner in (("cert_file", "key_file"), ("key_file", "cert_file")):
         if key in settings and partner not in settings:
             yield (section, key), f"it needs `{partner}` beside it"
-
-
-def _window_errors(data: dict[str, Any]) -> ValidationErrors:
-    windows = as_mapping(data.get("rollout")).get("windows")
-    for index, window in enumerate(_as_list(windows)):
-        allow = as_mapping(window).get("allow")
-        zone = as_mapping(window).get("tz", "UTC")
-        if isinstance(allow, str) and isinstance(zone, str):
-            try:
-                Window.read(allow, zone)
-            except ValueError as error:
-                yield ("rollout", "windows", index), str(error)
 
 
 def _name_clashes(data: dict[str, Any]) -> ValidationErrors:
@@ -496,7 +478,6 @@ def missing_field_error(kind: AnyKind, section: Model, content: Content) -> str:
 _RULES = (
     _trigger_errors,
     _tls_errors,
-    _window_errors,
     probe_key_errors,
     _name_clashes,
     _source_errors,

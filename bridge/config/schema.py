@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import glob
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import cache
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field, ValidationError, create_model
+from pydantic import Field, ValidationError, create_model, model_validator
 
 from bridge.config.secrets import (
     Discovery,
@@ -45,10 +45,7 @@ from bridge.keys.values import (
     VaultAddress,
     VaultPath,
 )
-from bridge.model.configuration.auth.approle import AppRole
-from bridge.model.configuration.auth.cert import CertLogin
-from bridge.model.configuration.auth.jwt import JwtLogin
-from bridge.model.configuration.auth.token_file import TokenFile
+from bridge.model.configuration.window import Window as MaintenanceWindow
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
 from bridge.sources.validation import as_mapping
@@ -170,10 +167,6 @@ class AuthToken(Model):
     token_file: Text
     """File with the token; read again when Vault no longer accepts it."""
 
-    def to_auth(self, resolve_path: Callable[[str], str], _default_role: str) -> TokenFile:
-        """Convert this section to the model's login method."""
-        return TokenFile(resolve_path(self.token_file))
-
 
 class AuthAppRole(Model):
     """Vault's AppRole method."""
@@ -194,11 +187,6 @@ class AuthAppRole(Model):
     mount: AuthMount = "approle"
     """Where the method is mounted."""
 
-    def to_auth(self, resolve_path: Callable[[str], str], _default_role: str) -> AppRole:
-        """Convert this section to the model's login method."""
-        files = resolve_path(self.role_id_file), resolve_path(self.secret_id_file)
-        return AppRole(*files, self.mount, self.secret_id_wrapped, self.secret_id_ttl)
-
 
 class AuthJwt(Model):
     """Vault's JWT method."""
@@ -211,10 +199,6 @@ class AuthJwt(Model):
     """File with the JWT; read again at each login."""
     mount: AuthMount = "jwt"
     """Where the method is mounted."""
-
-    def to_auth(self, resolve_path: Callable[[str], str], default_role: str) -> JwtLogin:
-        """Convert this section to the model's login method."""
-        return JwtLogin(self.role or default_role, resolve_path(self.jwt_file), self.mount)
 
 
 class AuthCert(Model):
@@ -230,11 +214,6 @@ class AuthCert(Model):
     """PEM file with its key."""
     mount: AuthMount = "cert"
     """Where the method is mounted."""
-
-    def to_auth(self, resolve_path: Callable[[str], str], default_role: str) -> CertLogin:
-        """Convert this section to the model's login method."""
-        files = resolve_path(self.cert_file), resolve_path(self.key_file)
-        return CertLogin(self.role or default_role, *files, self.mount)
 
 
 class Custody(Model):
@@ -353,6 +332,11 @@ class Window(Model):
     """Days and times, as in `Mon-Fri 22:00-04:00`."""
     tz: Text = "UTC"
     """Time zone, as in `Europe/Berlin`."""
+
+    @model_validator(mode="after")
+    def _require_valid_times_and_zone(self) -> Self:
+        MaintenanceWindow.read(self.allow, self.tz)
+        return self
 
 
 class Rollout(Model):

@@ -67,17 +67,18 @@ def service_rules(
     by_name: dict[str, dict[str, Any]] = {}
     for _, service, key, value in _settings_of_listed_services(data):
         by_name.setdefault(service, {})[key] = value
-    listed = [
-        _build_service_rule(service, RolloutServiceKeys(**keys))
-        for service, keys in by_name.items()
-    ]
-    return (*listed, *(_build_service_rule(pattern, keys) for pattern, keys in by_pattern.items()))
-
-
-def _build_service_rule(pattern: str, keys: RolloutServiceKeys) -> ServiceRule:
-    kind = ServiceKind(keys.kind) if keys.kind else None
-    scales_to_zero = keys.on_finished_job == "scale_to_zero" if keys.on_finished_job else None
-    return ServiceRule(pattern, kind, scales_to_zero, is_restart_safe=keys.restart == "safe")
+    listed = [(service, RolloutServiceKeys(**keys)) for service, keys in by_name.items()]
+    return tuple(
+        ServiceRule(
+            pattern,
+            kind=ServiceKind(keys.kind) if keys.kind else None,
+            scales_to_zero=keys.on_finished_job == "scale_to_zero"
+            if keys.on_finished_job
+            else None,
+            is_restart_safe=keys.restart == "safe",
+        )
+        for pattern, keys in (*listed, *by_pattern.items())
+    )
 
 
 def conflicting_service_keys(data: Mapping[str, Any]) -> Iterator[tuple[tuple[str, ...], str]]:

@@ -35,12 +35,14 @@ Dumper.add_representer(str, _represent_string)
 Dumper.add_multi_representer(str, _represent_string)
 
 
-def dump(data: object, *, dumper: type[Dumper] = Dumper, flow: bool = False) -> str:
-    """Return a YAML document, with keys in their given order."""
+def dump(
+    data: object, *, dumper: type[Dumper] = Dumper, flow: bool = False, sort_keys: bool = False
+) -> str:
+    """Return a YAML document, by default with keys in their given order."""
     return yaml.dump(
         data,
         Dumper=dumper,
-        sort_keys=False,
+        sort_keys=sort_keys,
         allow_unicode=True,
         width=sys.maxsize,
         default_flow_style=flow,

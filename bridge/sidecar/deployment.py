@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from difflib import unified_diff
 from functools import cached_property
 from pathlib import Path
-from typing import Any
 
 from bridge import encode
 from bridge.config import Configuration, load
@@ -386,17 +385,7 @@ def configuration_diff(old: str, new: str) -> list[str]:
     name = "configuration"
     as_written = text_diff(name, old, new)
     try:
-        texts = [
-            to_yaml(_with_keys_sorted(parse_yaml_text(name, text).data)) for text in (old, new)
-        ]
+        texts = [to_yaml(parse_yaml_text(name, text).data, sort_keys=True) for text in (old, new)]
     except ConfigError:
         return as_written  # a stack that was deployed by hand may have any text
     return min(as_written, text_diff(name, *texts), key=len)
-
-
-def _with_keys_sorted(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _with_keys_sorted(value[key]) for key in sorted(value, key=str)}
-    if isinstance(value, list):
-        return [_with_keys_sorted(item) for item in value]
-    return value
