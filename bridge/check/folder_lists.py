@@ -83,7 +83,7 @@ def check_polling(
         s.leased and s.source.invalidation == InvalidatedBy.EXPIRY for s in desired.secrets
     )
     load = replace(load, units=load.units + in_trees, certificates=certificates)
-    for finding in check_poll_period(len(sources), load.units, settings, load):
+    for finding in check_poll_period(len(sources), load, settings):
         bound = ". It is less if paths of trees are unused, or read by folder" if in_trees else ""
         yield replace(finding, message=finding.message + bound)
     if settings.vault.trigger:
@@ -104,19 +104,12 @@ def _check_poll_trigger_path(vault: Vault, configured: Trigger) -> Finding:
     return Finding(Level.OK, "poll.trigger", f"{path} is read every second")
 
 
-def check_poll_period(
-    paths: int, requests: int, settings: Settings, load: PollLoad | None = None
-) -> Iterator[Finding]:
-    """Report how often each Vault path is polled, and whether that meets ``poll.interval``.
-
-    Args:
-        requests: The number of requests that one pass over all paths takes.
-        load: The detailed load, including lease lookups and listings.
-    """
+def check_poll_period(paths: int, load: PollLoad, settings: Settings) -> Iterator[Finding]:
+    """Report how often each Vault path is polled, and whether that meets ``poll.interval``."""
     if not paths:
         return
     interval, max_rps = settings.poll_interval, settings.vault.max_rps
-    load = load or PollLoad(requests)
+
     pace = poll_periods_for(load, settings)
     daily = describe_daily_vault_load(periodic_vault_requests_by_purpose(pace, settings))
     message = _describe_poll_period(paths, load, pace.longest)

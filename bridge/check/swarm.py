@@ -13,19 +13,17 @@ from bridge.check.logins_and_probes import check_probes
 from bridge.check.service_settings import (
     Json,
     advice_to_survive_wrong_value,
+    aliases_by_service,
+    check_aliases,
     check_bake,
     check_for_harmful_restarts,
     check_for_redis_server,
+    check_for_stack_services_without_alias,
     check_for_unknown_service_kind,
     check_images_are_pinned,
     check_jobs,
     check_worker,
     rollout_safety_advice,
-)
-from bridge.check.stacks import (
-    aliases_by_service,
-    check_aliases,
-    check_for_stack_services_without_alias,
 )
 from bridge.check.summary import cause_key_for_refused_content
 from bridge.decide.context import Context

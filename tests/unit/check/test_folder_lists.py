@@ -11,6 +11,7 @@ from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.vault.folder import UnbatchedReason
+from bridge.observe.vault.pace import PollLoad
 from bridge.observe.vault.read import read_vault_view
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
@@ -94,7 +95,7 @@ def test_the_poll_period_depends_on_the_number_of_requests(
     settings = Settings(
         vault=vault, docker=DockerSettings("unix:///d"), poll_interval=interval, poll_at_rest=1.0
     )
-    (finding,) = check_poll_period(9, requests, settings)
+    (finding,) = check_poll_period(9, PollLoad(requests), settings)
     assert (finding.level, words in finding.message) == (level, True), finding.message
 
 

@@ -6,8 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.check.service_settings import rollout_safety_advice
-from bridge.check.stacks import aliases_by_service, check_aliases
+from bridge.check.service_settings import aliases_by_service, check_aliases, rollout_safety_advice
 from bridge.model.configuration.window import Window
 from bridge.model.reporting.findings import Level
 from bridge.model.stored.alias import alias_labels

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.check.stacks import check_for_stack_services_without_alias
+from bridge.check.service_settings import check_for_stack_services_without_alias
 from tests.support.builders import desired_of, secret_of, service_of, wanted, world_of
 
 

@@ -75,21 +75,21 @@ def test_static_roles_and_leases_keep_their_pace():
 def test_check_names_a_setting_that_helps(sources, lookups, interval, at_rest, advice):
     load = PollLoad.of([ReadUnit((source,)) for source in sources], lookups=lookups)
     settings = replace(polling_settings(at_rest=at_rest), poll_interval=interval)
-    (finding,) = check_poll_period(len(sources), load.units, settings, load)
+    (finding,) = check_poll_period(len(sources), load, settings)
     assert advice in finding.message
 
 
 def test_check_names_no_setting_if_none_helps():
     settings = polling_settings(at_rest=600)
     settings = replace(settings, vault=replace(settings.vault, status=StatusSettings()))
-    (finding,) = check_poll_period(1, 1, settings)
+    (finding,) = check_poll_period(1, PollLoad(1), settings)
     assert "`poll." not in finding.message
 
 
 def test_the_estimate_is_the_sum_of_its_named_parts():
     settings = polling_settings(at_rest=30)
     settings = replace(settings, vault=replace(settings.vault, status=StatusSettings()))
-    (finding,) = check_poll_period(11, 11, settings, PollLoad(11, urgent=1))
+    (finding,) = check_poll_period(11, PollLoad(11, urgent=1), settings)
     assert "each of 10 KV paths in Vault is polled every 30s. That makes 118,080" in finding.message
     assert (
         "28,800 for KV paths, 86,400 for single static roles, 2,880 for `vault.status`"
