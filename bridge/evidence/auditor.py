@@ -28,11 +28,11 @@ from bridge.evidence.chain import (
 )
 from bridge.evidence.drift import DriftRecorder
 from bridge.evidence.forks import STATE_LOST, spans_several_cycles, time_of
-from bridge.evidence.invalidation import leases_failing_revocation
 from bridge.evidence.records import (
     RecordAuthor,
     RecordBody,
     failed_revocation_record,
+    leases_failing_revocation,
     new_request_records,
     records_of_outcome,
 )
@@ -268,7 +268,7 @@ class Auditor:
         ours = head.bridge == self._author.bridge
         if not tail:
             if head.seq and ours:
-                self._log_missing_records(0, waited=waited)
+                self._log_missing_records(0, head, waited=waited)
             return
         last = tail[0]
         try:
@@ -283,10 +283,9 @@ class Auditor:
             # the bridge was killed before writing the head
             self._head = chain_head_after(last, head)
         elif seq < head.seq and ours:
-            self._log_missing_records(seq, waited=waited)
+            self._log_missing_records(seq, head, waited=waited)
 
-    def _log_missing_records(self, seq: int, *, waited: bool) -> None:
-        assert self._head  # noqa: S101 - it was just resumed
+    def _log_missing_records(self, seq: int, head: AuditHead, *, waited: bool) -> None:
         cause = "its end was cut, or it is an old copy"
         if not seq:
             cause = "it is another file than before, or its records were removed"
@@ -295,7 +294,7 @@ class Auditor:
         self._log.error(
             Event.AUDIT_GAP,
             message=f"the audit file ends with record {seq}, and this bridge has written"
-            f" {self._head.seq}: {cause}",
+            f" {head.seq}: {cause}",
         )
 
     def _record_leadership(self) -> None:

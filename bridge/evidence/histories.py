@@ -232,7 +232,7 @@ class SecretHistory:
     Attributes:
         windows: When two of its versions were in use.
         commands: Operators' requests: the time, and the record's ``asked_by``.
-        arrivals: When each service had converged on each version.
+        arrivals: For each service, when it had converged and on which version, in time order.
         moves: Changes to services without the bridge: the time and the message.
         in_use: The versions that services have at the end, as far as the records show that.
         unused: Since when no service has any version; None if one has, or if that is not known.
@@ -244,7 +244,7 @@ class SecretHistory:
     rotations: tuple[RecordedRotation, ...]
     windows: tuple[Overlap, ...] = ()
     commands: tuple[tuple[float, Mapping[str, object]], ...] = ()
-    arrivals: tuple[tuple[float, str, int], ...] = ()
+    arrivals: Mapping[str, tuple[tuple[float, int], ...]]
     moves: tuple[tuple[float, str], ...] = ()
     in_use: frozenset[int] = frozenset()
     unused: float | None = None
@@ -303,7 +303,7 @@ class SecretHistory:
 
     def next_convergence(self, service: str, since: float) -> tuple[float, int] | None:
         """Return when a service next converged after a failure, and on which version."""
-        arrivals = self._convergences_by_service.get(service, ())
+        arrivals = self.arrivals.get(service, ())
         first = bisect_left(arrivals, since, key=lambda arrival: arrival[0])
         return arrivals[first] if first < len(arrivals) else None
 
@@ -320,11 +320,6 @@ class SecretHistory:
     @cached_property
     def _good_rotations_by_time(self) -> list[tuple[float, int]]:
         return sorted((r.good, n) for n, r in enumerate(self.rotations) if r.good and r.start)
-
-    @cached_property
-    def _convergences_by_service(self) -> dict[str, tuple[tuple[float, int], ...]]:
-        by_time = sorted(self.arrivals, key=lambda arrival: arrival[0])
-        return group_by_key((service, (at, version)) for at, service, version in by_time)
 
 
 def histories_of(records: Iterable[Record]) -> tuple[SecretHistory, ...]:
@@ -377,6 +372,7 @@ def _secret_history_from_records(secret: str, records: Sequence[Record]) -> Secr
             rotations[name] = RecordedRotation(name=name, secret=secret, version=number)
             newest_by_number[number] = rotations[name]
         rotations[name].add_record(record, at)
+    arrivals.sort(key=lambda arrival: arrival[0])
     validities = ValidityByVersion(records)
     windows = overlaps_from_records(records, validities)
     _mark_first_versions(tuple(rotations.values()), records)
@@ -389,7 +385,7 @@ def _secret_history_from_records(secret: str, records: Sequence[Record]) -> Secr
         unused=_time_when_secret_became_unused(records),
         forgotten=_time_of_forget_command(records),
         commands=tuple(commands.values()),
-        arrivals=tuple(arrivals),
+        arrivals=group_by_key((service, (at, number)) for at, service, number in arrivals),
         moves=tuple(moves),
         in_use=versions_in_use_after(records),
     )

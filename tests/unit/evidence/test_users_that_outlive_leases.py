@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bridge.decide.credentials.stage import lease_action
-from bridge.evidence.invalidation import credential_validity_fields, leases_failing_revocation
+from bridge.evidence.records import credential_validity_fields, leases_failing_revocation
 from bridge.model.cycle.actions import Annotate, CredentialStep, MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import USER_LEFT, GenerationView, Gone

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from bridge.evidence.histories import histories_of
-from bridge.evidence.invalidation import credential_validity_fields, leases_failing_revocation
 from bridge.evidence.reader import RecordFilter
+from bridge.evidence.records import credential_validity_fields, leases_failing_revocation
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone
