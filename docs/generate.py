@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from bridge.cli import all_commands, cli
+from bridge.cli import cli
 from bridge.cli.help import EXAMPLES
 from bridge.cli.shared import COMMON_OPTIONS
 from bridge.config import json_schema
@@ -19,7 +19,7 @@ from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, FIELDS
 from bridge.model.swarm.engine_rights import RIGHTS
 from bridge.report.metrics.definitions import METRICS, Metric
 from bridge.setup.first_config import documented_stack_text
-from docs.man_page import man_page
+from docs.man_page import all_commands, man_page
 from docs.pictures import pictures
 from docs.reason_steps import ranks_page, with_steps
 from tests.support.log_schema import log_schema

@@ -9,6 +9,7 @@ from inspect import cleandoc
 import click
 
 from bridge import SUPPORTED, __version__
+from bridge.cli import cli
 from bridge.cli.help import EXAMPLES
 from bridge.cli.shared import COMMON_OPTIONS
 from bridge.errors import Exit
@@ -96,3 +97,14 @@ def _text(text: str) -> str:
     text = text.replace("\\", "\\e").replace("-", "\\-").replace("'", "\\(aq")
     text = re.sub(r"`([^`]+)`", r"\\fB\1\\fR", text)
     return f"\\&{text}" if text.startswith(".") else text
+
+
+def all_commands() -> dict[str, click.Command]:
+    """Return every command by its full name, such as ``config show``, sorted."""
+    commands: dict[str, click.Command] = {}
+    for name, top_level in sorted(cli.commands.items()):
+        subcommands = top_level.commands if isinstance(top_level, click.Group) else {"": top_level}
+        commands |= {
+            f"{name} {part}".strip(): subcommand for part, subcommand in sorted(subcommands.items())
+        }
+    return commands

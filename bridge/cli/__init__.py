@@ -102,17 +102,6 @@ for _command in (
     cli.add_command(_command)
 
 
-def all_commands() -> dict[str, click.Command]:
-    """Return every command by its full name, such as ``config show``, sorted."""
-    commands: dict[str, click.Command] = {}
-    for name, top_level in sorted(cli.commands.items()):
-        subcommands = top_level.commands if isinstance(top_level, click.Group) else {"": top_level}
-        commands |= {
-            f"{name} {part}".strip(): subcommand for part, subcommand in sorted(subcommands.items())
-        }
-    return commands
-
-
 def _print_error(message: str) -> None:
     """Print an error, wrapped at word boundaries on a terminal."""
     if not sys.stderr.isatty():
@@ -138,12 +127,9 @@ def main() -> NoReturn:
     atexit.register(gc.freeze)
     try:
         cli(standalone_mode=False)
-    except ConfigError as error:
-        for problem in error.problems:
-            _print_error(str(problem))
-        sys.exit(error.exit_code)
     except BridgeError as error:
-        _print_error(f"Error: {error}")
+        # Each line of a ConfigError begins with a file and a line, where editors look for them.
+        _print_error(str(error) if isinstance(error, ConfigError) else f"Error: {error}")
         sys.exit(error.exit_code)
     except click.ClickException as error:
         error.show(buffer := io.StringIO())
@@ -154,8 +140,8 @@ def main() -> NoReturn:
     except Exception as error:  # noqa: BLE001 - a driver's error, whose text may hold anything
         if getattr(error, "errno", None) == errno.ENOSPC:
             _print_error("Error: the disk to write to is full")
-            sys.exit(Exit.UNEXPECTED)
-        logs.logger().error(Event.UNEXPECTED_ERROR, error=logs.describe_traceback(error))
+        else:
+            logs.logger().error(Event.UNEXPECTED_ERROR, error=logs.describe_traceback(error))
         sys.exit(Exit.UNEXPECTED)
     finally:
         logs.discard_unwritable_output()

@@ -103,7 +103,6 @@ def convert(
     The result is a file for `include`, or the `secrets` of a configuration. Its paths in Vault are
     proposals, so correct them.
     """
-    from bridge.cli.proposed_mount import proposed_mount
     from bridge.setup import convert as conversion
 
     if re.search("[{}]", re.sub(r"\{(stack|name)\}", "", path)):
@@ -137,6 +136,37 @@ def convert(
         print_json({"secrets": result.secrets})
     else:
         click.echo(result.text, nl=False)
+
+
+def proposed_mount(options: Options, remedy: str) -> str:
+    """Return the installation's own mount, or else ``secret``. It needs no configuration.
+
+    Args:
+        remedy: How to use another mount, for the warning that this may be the wrong one.
+    """
+    from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mount_for_new_paths, kv_mounts
+    from bridge.config.load import load_without_vault
+
+    if not options.has_config_file:
+        return DEFAULT_MOUNT
+    try:
+        configuration = load_without_vault(options.config, os.environ)
+    except ConfigError:
+        say(
+            f"Warning: the mount {DEFAULT_MOUNT}/ is proposed, since {options.config} cannot be"
+            f" loaded. {remedy}.",
+            err=True,
+        )
+        return DEFAULT_MOUNT
+    vault = configuration.settings.vault
+    mount = kv_mount_for_new_paths(vault)
+    if others := sorted(kv_mounts(configuration.desired, vault) - {mount}):
+        say(
+            f"Warning: the mount {mount}/ is proposed, though the configuration uses"
+            f" {', '.join(others)}. {remedy}.",
+            err=True,
+        )
+    return mount
 
 
 def _read_running_stack(options: Options, name: str) -> Stack:

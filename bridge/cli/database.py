@@ -7,6 +7,7 @@ from typing import Any, Literal
 
 import click
 
+from bridge.cli.config import proposed_mount
 from bridge.cli.shared import Options, command, print_json
 
 _OPTIONS = (
@@ -89,7 +90,7 @@ def leave(options: Options, /, **given: Any) -> None:
 def _print_script(
     action: Literal["setup", "leave"], options: Options, given: dict[str, Any]
 ) -> None:
-    from bridge.cli.proposed_mount import proposed_mount
+
     from bridge.setup.database_scripts.script import ScriptOptions, database_script
 
     if given["kind"] == "postgres":

@@ -5,7 +5,6 @@ from __future__ import annotations
 import queue
 import signal
 import sys
-import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -23,7 +22,6 @@ from bridge.runtime import logs
 if TYPE_CHECKING:
     from bridge.guard.rules import GuardRules
 
-_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 _SOCKET_CHECK = 0.25
 """Seconds between two checks that somebody answers at the socket."""
@@ -113,17 +111,11 @@ def guard(
     sys.exit(Exit.UNEXPECTED)
 
 
-def _start_queueing_signals() -> queue.Queue[int]:
-    """Block the guard's signals for all later threads, and return a queue that receives them."""
-    signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
-    signals: queue.Queue[int] = queue.Queue()
-
-    def receive() -> None:
-        while True:
-            # Not `sigtimedwait`: if SIGSTOP outlasts its timeout, Python 3.11 invents a signal.
-            signals.put(signal.sigwait(_SIGNALS))
-
-    threading.Thread(target=receive, daemon=True).start()
+def _start_queueing_signals() -> queue.SimpleQueue[int]:
+    """Return a queue that receives the guard's signals; unlike `Queue`, it is safe in a handler."""
+    signals: queue.SimpleQueue[int] = queue.SimpleQueue()
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+        signal.signal(number, lambda received, _: signals.put(received))
     return signals
 
 

@@ -93,7 +93,7 @@ def watch_status(options: Options, name: str, *, wide: bool, whole: bool) -> Non
 
     The terminal needs no restoring, however the command exits.
     """
-    has_printed = scrolled = False
+    has_printed = False
     while True:
         try:
             observation, out = _read_swarm_and_status(options.load(), only_swarm=True), console()
@@ -103,7 +103,6 @@ def watch_status(options: Options, name: str, *, wide: bool, whole: bool) -> Non
             say(f"Error: {error}", err=True)  # the next table replaces it
             time.sleep(REFRESH)
             continue
-        has_printed = True
         name = observation.secret_called(name)
         if out.is_dumb_terminal or not sys.stdout.isatty():
             _print_text(observation, name, out, wide=wide, whole=whole)
@@ -112,11 +111,11 @@ def watch_status(options: Options, name: str, *, wide: bool, whole: bool) -> Non
             with out.capture() as captured:
                 _print_text(observation, name, out, wide=wide, whole=whole)
             # Scroll the earlier content up once, so that it stays in the scroll-back.
-            scroll = "" if scrolled else "\n" * (height - 1)
-            scrolled = True
+            scroll = "" if has_printed else "\n" * (height - 1)
             # the cursor has the last row
             top = first_lines_that_fit(captured.get(), width, height - 1)
             click.echo(f"{scroll}{_CLEAR}{top}", nl=False)
+        has_printed = True
         time.sleep(REFRESH)
 
 

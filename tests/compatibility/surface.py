@@ -7,13 +7,14 @@ from unittest.mock import Mock
 
 import click
 
-from bridge.cli import all_commands, cli
+from bridge.cli import cli
 from bridge.config.editor_schema import json_schema
 from bridge.errors import Exit
 from bridge.model.reasons import Reason, State
 from bridge.model.reporting.events import FIELDS, Event
 from bridge.publish.routes import route_handlers
 from bridge.report.metrics import definitions
+from docs.man_page import all_commands
 
 
 def surface():

@@ -7,8 +7,8 @@ import shlex
 
 import yaml
 
-from bridge.cli import all_commands
 from bridge.setup.first_config import Answers, InitialSecret, config_text
+from docs.man_page import all_commands
 from tests.docs.pages import yaml_blocks
 from tests.support.lab import ROOT
 

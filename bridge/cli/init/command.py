@@ -7,13 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from bridge.cli.init.questions import (
-    MACHINE,
-    METHODS,
-    STACK,
-    InitOptions,
-)
 from bridge.cli.shared import Options, command
+from bridge.model.configuration.auth import METHODS
 
 if TYPE_CHECKING:
     from bridge.setup.first_config import InitialSecret
@@ -47,7 +42,7 @@ _option_with_empty_default = partial(click.option, default="")
     help="Private CA that signed Vault's certificate; or $VAULT_CACERT or $BAO_CACERT.",
 )
 @_option_with_empty_default(
-    "--auth", type=click.Choice(METHODS), default=None, help="Auth method. Default: approle."
+    "--auth", type=click.Choice(tuple(METHODS)), default=None, help="Auth method. Default: approle."
 )
 @_option_with_empty_default(
     "--auth-mount", metavar="PATH", help="Mount of the auth method. Default: its name."
@@ -63,7 +58,7 @@ _option_with_empty_default = partial(click.option, default="")
 )
 @_option_with_empty_default(
     "--run-as",
-    type=click.Choice((STACK, MACHINE)),
+    type=click.Choice(("stack", "machine")),
     default=None,
     help="Run as a stack behind the guard (the default), or directly on the machine, as with"
     " systemd.",
@@ -187,6 +182,7 @@ def init(options: Options, /, **given: Any) -> None:
     file. It also leaves an existing stack file, unless `--write-stack --force` is given. It prints
     no commands for a login that exists.
     """
+    from bridge.cli.init.questions import InitOptions
     from bridge.cli.init.steps import initialize
 
     initialize(options, InitOptions(**given))

@@ -6,21 +6,15 @@ import os
 import sys
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
 
 from bridge.cli.output import say
-from bridge.model.configuration import auth
+from bridge.config import Configuration
+from bridge.model.configuration.auth import METHODS, Auth
+from bridge.setup.first_config import CREDENTIALS, PROXY_ADDRESS, Answers, InitialSecret
 
-if TYPE_CHECKING:
-    from bridge.config import Configuration
-    from bridge.model.configuration.auth import Auth
-    from bridge.setup.first_config import Answers, InitialSecret
-
-
-METHODS = tuple(auth.METHODS)
 STACK, MACHINE = "stack", "machine"
 
 _WAYS_TO_RUN = f"""\
@@ -88,7 +82,7 @@ def ask_for_address_auth_and_run_as(given: InitOptions) -> InitOptions:
         message = "--address is needed, as in https://vault.example.net:8200"
         raise click.UsageError(with_sudo_hint(message, os.environ))
     address = given.address or click.prompt("Address of Vault", err=True)
-    method = _ask(given.auth, "How the bridge logs in", METHODS[0], METHODS)
+    method = _ask(given.auth, "How the bridge logs in", next(iter(METHODS)), tuple(METHODS))
     given = replace(given, address=address, auth=method)
     if given.run_as or given.writes_stack or not on_terminal():
         return replace(given, run_as=given.run_as or STACK)
@@ -109,8 +103,6 @@ def collect_answers(given: InitOptions, folder: Path) -> Answers:
 
     Raises ``click.UsageError`` if there is no terminal, and an answer without a default is missing.
     """
-    from bridge.setup.first_config import Answers, InitialSecret
-
     given = ask_for_address_auth_and_run_as(given)
     # If the options name any secret, prompt neither for the mount nor for more secrets.
     has_secrets = given.secrets or given.databases
@@ -199,8 +191,6 @@ def answers_from_configuration(
         click.UsageError: The bridge is to run as the stack, but the configuration names files or
             an engine that the stack does not have.
     """
-    from bridge.setup.first_config import CREDENTIALS, PROXY_ADDRESS, Answers
-
     vault, host = configuration.settings.vault, configuration.settings.docker.host
     stack = run_as == "stack" if run_as else host == PROXY_ADDRESS
     answers = Answers(

@@ -9,9 +9,10 @@ import click
 import pytest
 from click.testing import CliRunner, Result
 
-from bridge.cli import all_commands, cli
+from bridge.cli import cli
 from bridge.cli.shared import DEFAULT_CONFIG, Options, parse_duration_option, parse_version_or_name
 from bridge.errors import BridgeError
+from docs.man_page import all_commands
 
 NAMED = {"rollback", "retry", "rotate", "resync", "approve", "forget"}
 _ANY = click.Context(cli), cli.params[0]

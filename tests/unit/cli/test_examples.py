@@ -8,8 +8,9 @@ from pathlib import Path
 import click
 import pytest
 
-from bridge.cli import all_commands, cli
+from bridge.cli import cli
 from bridge.cli.help import EXAMPLES
+from docs.man_page import all_commands
 
 LINES = [(name, line) for name, lines in EXAMPLES.items() for line in lines.values()]
 

@@ -10,7 +10,7 @@ from bridge.decide.commands.pending_work import why_revocations_fail
 from bridge.decide.credentials.orphaned_users import users_whose_sessions_would_stay
 from bridge.decide.credentials.stage import lease_action
 from bridge.decide.status.advice import advice_for_unconfirmed_users
-from bridge.evidence.invalidation import credential_validity_fields
+from bridge.evidence.records import credential_validity_fields
 from bridge.model.cycle.actions import CredentialStep
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import (
