@@ -10,14 +10,15 @@ from functools import cached_property
 from math import inf
 
 from bridge.evidence.chain import Record
-from bridge.evidence.overlap import overlaps_from_records, versions_in_use_after
-from bridge.evidence.reader import record_time, task_counts_in
-from bridge.evidence.validity import (
+from bridge.evidence.overlap import (
     CREATIONS,
     ValidityByVersion,
     VersionValidity,
     is_failed_revocation,
+    overlaps_from_records,
+    versions_in_use_after,
 )
+from bridge.evidence.reader import record_time, task_counts_in
 from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.swarm.view import group_by_key

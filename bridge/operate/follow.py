@@ -90,7 +90,7 @@ def wait_for_request(
     clock = clock or Clock()
     wait = _CommandWaitState(desired, name, until, afresh=afresh, since=clock())
     memory = Memory()
-    deadline = wait.since + timeout
+    deadline = clock() + timeout
     while True:
         view, holder = _read_swarm(swarm, desired, clock, deadline, show_progress)
         request = _pending_request(name, view)
@@ -197,14 +197,13 @@ class _CommandWaitState:
     """The state of one command's wait, carried from read to read.
 
     Attributes:
-        since: When the wait began.
         announced: The awaited items that were already announced.
     """
 
     def __init__(
         self, desired: Desired, name: str, until: WaitUntil, *, afresh: bool, since: float
     ) -> None:
-        self.since = since
+
         self.announced = frozenset[str]()
         self._name, self._instance = name, desired.instance
         self._until = until

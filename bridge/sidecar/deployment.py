@@ -270,12 +270,12 @@ class DeployOrigin:
     Attributes:
         files: Digest of the files.
         folder: As in ``manager-1:/etc/vault-bridge``.
-        stack_file: Digest of the stack file alone; None if an earlier release deployed it.
+        stack_file: Digest of the stack file alone; empty if an earlier release deployed it.
     """
 
     files: str
     folder: str
-    stack_file: str | None = None
+    stack_file: str = ""
 
     @classmethod
     def of(cls, service: Json | None) -> DeployOrigin | None:
@@ -283,14 +283,13 @@ class DeployOrigin:
         labels = (service["Spec"].get("Labels") or {}) if service else {}
         if _FILES not in labels:
             return None
-        return cls(labels[_FILES], labels.get(_FOLDER, "another folder"), labels.get(_STACK_FILE))
+        return cls(
+            labels[_FILES], labels.get(_FOLDER, "another folder"), labels.get(_STACK_FILE, "")
+        )
 
     def labels(self) -> dict[str, str]:
         """Return labels for the service. Unlike a container's, they replace no task."""
-        labels = {_FILES: self.files, _FOLDER: self.folder}
-        if self.stack_file:
-            labels[_STACK_FILE] = self.stack_file
-        return labels
+        return {_FILES: self.files, _FOLDER: self.folder, _STACK_FILE: self.stack_file}
 
     def would_undo_deployed_edit(self, deployed: DeployOrigin, base: str) -> bool:
         """Return whether these files may lack an edit that is deployed.
@@ -363,7 +362,7 @@ def _is_config_edited(config: Path, deployed_content: bytes | None) -> bool:
 
 
 def _is_stack_file_edited(stack_file: Path, deployed: DeployOrigin) -> bool:
-    if deployed.stack_file is None:
+    if not deployed.stack_file:
         return False  # an earlier release deployed it
     try:
         return digest_of_file_contents(read_bytes(stack_file)) != deployed.stack_file
