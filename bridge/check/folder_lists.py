@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from math import ceil
 
 from rich.filesize import decimal
 
@@ -21,7 +20,6 @@ from bridge.model.versions.source import InvalidatedBy
 from bridge.observe.vault import requests, trigger
 from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP
 from bridge.observe.vault.pace import PollLoad, PollLoadShare, PollPeriods, poll_periods_for
-from bridge.observe.vault.schedule import LONGEST_PERIOD
 from bridge.report.terminal.rows import counted
 from bridge.report.vault_status.documents import HEARTBEAT_INTERVAL
 from bridge.servers.vault import Vault
@@ -112,27 +110,15 @@ def check_poll_period(paths: int, load: PollLoad, settings: Settings) -> Iterato
 
     pace = poll_periods_for(load, settings)
     daily = describe_daily_vault_load(periodic_vault_requests_by_purpose(pace, settings))
-    message = _describe_poll_period(paths, load, pace.longest)
+    every = duration_text(round(pace.longest, 1))
+    message = f"the bridge polls {counted(paths, 'path')} in Vault at least every {every}"
     if interval is None or pace.period <= interval:
-        if saving := suggest_setting_to_lower_load(load, settings):
-            daily += f". Setting {saving}"
-        yield Finding(Level.OK, POLLING, f"{message}. {daily}")
+        advice = "docs/reference/sizing.md shows how to lower that"
+        yield Finding(Level.OK, POLLING, f"{message}. {daily}; {advice}")
         return
     allowed = f"`vault.max_rps: {max_rps:g}` allows no more"
     message += f", and not every {duration_text(interval)}: {allowed}. Raise it, or the interval"
     yield Finding(Level.WARNING, POLLING, f"{message}. {daily}")
-
-
-def _describe_poll_period(paths: int, load: PollLoad, period: float) -> str:
-    every = duration_text(round(period, 1))
-    if not load.kv_units:
-        return f"each role in Vault is polled at least every {every}"
-    roles = load.units - load.kv_units
-    kv_paths = paths - roles
-    path_kind = "KV path" if roles else "path"
-    subject = f"the one {path_kind}" if kv_paths == 1 else f"each of {kv_paths} {path_kind}s"
-    together = f", in {counted(load.kv_units, 'request')}" if load.kv_units != kv_paths else ""
-    return f"{subject} in Vault is polled every {every}{together}"
 
 
 def _finding_for_polling_by_path(
@@ -157,9 +143,6 @@ AUDIT_BYTES = (4_000, 9_500)
 """Bytes that one request adds to Vault's audit log: for a path with one version, and with ten."""
 
 _DAY = 86400
-
-_MIN_SAVING_SHARE = 0.1
-"""The least share of the requests that a setting must save."""
 
 
 def periodic_vault_requests_by_purpose(
@@ -187,31 +170,6 @@ def describe_daily_vault_load(parts: Sequence[PollLoadShare]) -> str:
             f" ({', '.join(f'{_requests_per_day(part):,} for {part.subject}' for part in parts)})"
         )
     return text
-
-
-def suggest_setting_to_lower_load(load: PollLoad, settings: Settings) -> str | None:
-    """Return a setting that lowers the load, and by how much; None if none is worth it."""
-    pace = poll_periods_for(load, settings)
-    longer = max(LONGEST_PERIOD, float(ceil(2 * pace.longest)))
-    price = ""
-    if load.lookups or load.urgent or load.pairs:
-        price = ", but a credential that is revoked or rotated in Vault is noticed that late"
-    candidates = (
-        ("poll.at_rest", replace(settings, poll_at_rest=longer), ""),
-        ("poll.interval", replace(settings, poll_interval=longer), price),
-    )
-    for key, changed, caveat in candidates:
-        saved = 1 - _idle_requests_per_second(load, changed) / _idle_requests_per_second(
-            load, settings
-        )
-        if saved >= _MIN_SAVING_SHARE:
-            return f"`{key}: {duration_text(longer)}` saves {100 * saved:.0f} %{caveat}"
-    return None
-
-
-def _idle_requests_per_second(load: PollLoad, settings: Settings) -> float:
-    parts = periodic_vault_requests_by_purpose(poll_periods_for(load, settings), settings)
-    return sum(part.requests / part.period for part in parts)
 
 
 def _requests_per_day(part: PollLoadShare) -> int:

@@ -107,7 +107,7 @@ def rollout_safety_advice(
     if check := health_check_of(container, image):
         yield from _slow_health_check_advice(check, timeout)
     elif was_image_inspected:
-        yield "it has no health check", _missing_health_check_message(image, start_first)
+        yield "it has no health check", _missing_health_check_message(image)
     if message := _WITHOUT_ROLLBACK.get(update.get("FailureAction", "pause")):
         yield "Swarm does not roll back a rollout that fails", message
 
@@ -221,14 +221,11 @@ def _slow_health_check_advice(check: Json, timeout: float) -> Iterator[tuple[str
         yield "its health check may need longer than `rollout.timeout`", message
 
 
-def _missing_health_check_message(image: Json | None, start_first: bool) -> str:
+def _missing_health_check_message(image: Json | None) -> str:
     where = " in its spec (its image is not on this node)" if image is None else ""
-    stopped = (
-        "old task is stopped as soon as the" if start_first else "next task is stopped as soon as a"
-    )
     return (
-        f"it has no health check{where}, so the {stopped} new process has started, ready or not."
-        " Give it a `healthcheck`"
+        f"it has no health check{where}, so Swarm stops the next old task as soon as a new process"
+        " has started, ready or not. Give it a `healthcheck`"
     )
 
 
@@ -369,14 +366,23 @@ def check_jobs(desired: Desired, view: SwarmView) -> Iterator[Finding]:
         desired: With the services that only refer to a version among the listed ones.
     """
     listed = {mapping.service for secret in desired.secrets for mapping in secret.services}
-    by_alias = {name: secret for secret in desired.secrets for _, name in secret.aliases}
+    all_aliases = {name for secret in desired.secrets for _, name in secret.aliases}
     for service in sorted(view.services, key=lambda service: service.name):
         names = (reference.secret_name for reference in service.references)
-        aliases = {name: by_alias[name] for name in names if name in by_alias}
+        aliases = dict.fromkeys(name for name in names if name in all_aliases)
         if service.scales_to_zero and service.name in listed:
-            yield Finding(Level.NOTE, service.name, _describe_when_job_runs_again(service))
+            message = (
+                "once it has finished, a rotation updates it and scales it to 0"
+                " (`on_finished_job`), which may remove its tasks and their logs. It runs again"
+                " by `--force`, and when its count is raised, as by a deploy or swarm-cronjob"
+            )
+            yield Finding(Level.NOTE, service.name, message)
         elif service.is_job_never_updated and aliases:
-            message = _job_holds_alias_switch_message(service, aliases)
+            message = (
+                f"it names the alias {', '.join(aliases)} and holds its switch, so after a rotation"
+                " each deploy brings the former value back, even one that is no longer valid;"
+                f" {advice_for_held_job(service)}"
+            )
             gist = "it holds the switch of an alias, so a deploy brings a former value back"
             yield Finding(Level.WARNING, service.name, message, gist=gist)
 
@@ -419,27 +425,6 @@ def check_worker(history: TaskHistory, raw: Json) -> Iterator[Finding]:
         )
         gist = "Swarm rolls back every rollout, since its tasks exit with 0 too soon"
         yield Finding(Level.WARNING, service.name, message, gist=gist)
-
-
-def _describe_when_job_runs_again(service: Service) -> str:
-    message = "once it has finished, a rotation updates it and scales it to 0 (`on_finished_job`)"
-    if service.started_by_cronjob and service.is_scaled_up_for_each_run:
-        return f"{message}: swarm-cronjob runs it again when it is due"
-    if not service.is_scaled_up_for_each_run:
-        return f"{message}: it runs again when its count is raised, or by `--force`"
-    if service.replicated_job:
-        return f"{message}: the next deploy runs it again, as every deploy does"
-    return f"{message}, which removes its tasks and their logs: the next deploy runs it again"
-
-
-def _job_holds_alias_switch_message(service: Service, aliases: dict[str, DesiredSecret]) -> str:
-    message = (
-        f"it names the alias {', '.join(aliases)} and holds its switch, so after a rotation each"
-        " deploy brings the former value back"
-    )
-    if any(secret.leased or secret.content.lease for secret in aliases.values()):
-        message += ", even an expired credential"
-    return f"{message}; {advice_for_held_job(service)}"
 
 
 def check_for_stack_services_without_alias(desired: Desired, view: SwarmView) -> Iterator[Finding]:

@@ -16,7 +16,6 @@ from bridge.sidecar.deployment import (
     Deployment,
     describe_undeployed_edit,
     export_stack_environment,
-    has_hand_made_secret_named_like_entry,
     write_secret_files,
 )
 from bridge.sidecar.engine import OperatorEngine, container_spec, mounted_secrets, open_engine
@@ -111,14 +110,14 @@ def _prepare_with_local_config(
 ) -> None:
 
     deployment = Deployment(engine, launcher, config)
-    entries = deployment.configuration.desired.secrets
+
     if login:
         join_networks(engine, launcher, deployment.stack.networking)
     # A deploy before `adopt` would roll the services, so no step up to it may advise one.
     if command != "adopt":
         if staleness := deployment.stale_folder_warning():
             say(f"Note: {staleness}.", err=True)
-        elif command != "policy" or not has_hand_made_secret_named_like_entry(engine, entries):
+        elif command != "policy":
             _warn_of_undeployed_edit(engine, launcher, Path(config))
     if login:
         write_secret_files(deployment.read_secrets())

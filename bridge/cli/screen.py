@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Callable
 
-from rich.cells import cell_len
-from rich.control import Control
 from rich.live import Live
-from rich.segment import ControlType
 from rich.text import Text
 
 from bridge.config import Configuration
@@ -61,7 +57,6 @@ class Screen:
         self._console = TextConsole(stderr=True)
         self._live_display: Live | None = None
         self._has_printed = False
-        self._line_lengths: list[int] = []
 
     def configure(self, configuration: Configuration) -> None:
         """Take the instance and the source types from a configuration."""
@@ -113,7 +108,7 @@ class Screen:
     def _stop_live_display(self) -> None:
         if self._live_display:
             self._live_display.stop()
-            self._live_display, self._line_lengths = None, []
+            self._live_display = None
 
     def print_closing_message(self, text: str) -> None:
         """Print the command's closing message, also without a terminal."""
@@ -170,22 +165,10 @@ class Screen:
 
     def _render(self) -> Text:
         width, height = self._console.size
-        # A terminal that is narrowed wraps long lines into several rows, while rich erases only as
-        # many rows as it wrote. So erase the others.
-        wrapped_rows = sum(max(0, length - 1) // width for length in self._line_lengths)
-        if wrapped_rows and not os.environ.keys() & _TRUNCATING_TERMINALS:
-            up = ((ControlType.CURSOR_UP, 1), (ControlType.ERASE_IN_LINE, 2))
-            self._console.control(Control((ControlType.ERASE_IN_LINE, 2), *up * wrapped_rows))
+
         waiting_for = (
             "Exiting after the current request" if self.is_stopping() else self._waiting_for
         )
         if waiting_for and (self.is_stopping() or not self.progress.rolls):
-            lines = Text(f"… {waiting_for}", style="dim")
-        else:
-            lines = live_lines(self.progress, time.time(), width, height)
-        self._line_lengths = [cell_len(line) for line in lines.plain.split("\n")]
-        return lines
-
-
-_TRUNCATING_TERMINALS = {"XTERM_VERSION", "STY"}
-"""Variables that identify xterm and GNU screen, which cut long lines instead of wrapping."""
+            return Text(f"… {waiting_for}", style="dim")
+        return live_lines(self.progress, time.time(), width, height)

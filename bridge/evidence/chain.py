@@ -362,9 +362,8 @@ def _check_end_against_swarm_head(
         where = at_head[0][0] if at_head else location
         findings.add_fault(where, f"record {head.seq} is not the one that the swarm names")
     elif last["seq"] > head.seq:
-        first = head.seq + 1
-        newer = f"record {first}" if first == last["seq"] else f"records {first} to {last['seq']}"
-        findings.notes.append(f"{newer}: newer than what the swarm knows of")
+        newer = _record_range_text(head.seq + 1, last["seq"])
+        findings.notes.append(f"{newer} newer than what the swarm knows of")
 
 
 def _check_signatures(

@@ -334,10 +334,8 @@ def _possibly_incomplete_period_around_state_loss(
         f" {successor['seq']} without knowing the chain's end, as the state config was lost or out"
         f" of date. Nothing proves that the records {since} to {last.get('at')} are complete."
     )
-    if len(left) == 1:
-        message += " 1 of them is beside the chain, and counts in the figures."
-    elif left:
-        message += f" {len(left)} of them are beside the chain, and count in the figures."
+    if left:
+        message += f" The figures include those beside the chain: {len(left)}."
     else:
         message += " If another bridge led then, name its file too."
     message += " With --since, a later period can be whole"

@@ -185,10 +185,9 @@ def _integrity_section(report: AuditReport) -> Iterator[str]:
         yield "Yes, in this period. Versions and ages that date from outside it may lack records."
     elif report.unrecorded_period:
         yield f"**Not for this period.** There is no gap in the {records}, but:"
-    elif len(verdict.records) == 1:
-        yield "Yes: there is 1 record."
+
     else:
-        yield f"Yes: {records} follow one another without a gap."
+        yield f"Yes: {records}, without a gap."
     yield ""
     if report.unrecorded_period:
         yield (

@@ -294,15 +294,12 @@ def _mismatch_error(
         if match is None:
             continue
         if variant.reveal() == bare:
-            difference = "without the newline at its end"
             hint = "`trailing_newline: strip` makes them equal"
         elif (data.reveal(), variant.reveal()) == (bare, bare + b"\n"):
-            difference = "with a newline at its end"
             hint = "`trailing_newline: add` makes them equal"
-        else:
-            difference = "with another newline at its end, such as that of Windows"
+        else:  # such as the newline of Windows
             hint = "write the file that services use now to Vault, and repeat this"
-        return CannotAdopt(f"{match.name} is {version_text} {difference}", hint=hint)
+        return CannotAdopt(f"{match.name} is {version_text} but for a trailing newline", hint=hint)
     names = ", ".join(docker_secret.name for docker_secret in hand_made)
     cause = f": {flaws}" if flaws else ", so services would be rolled to it"
     return CannotAdopt(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from difflib import unified_diff
 from functools import cached_property
@@ -17,11 +17,9 @@ from bridge.config.one_file import merged_configuration, to_yaml
 from bridge.config.yaml_file import parse_yaml_text, read_with_includes
 from bridge.encode.yaml import dump_compose
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.stored.docker_secret import SECRET, is_extra_file_of_version
 from bridge.model.swarm.service import STACK_LABEL, mount_path_of
-from bridge.model.versions.labels import INSTANCE, PREFIX, origin_of
+from bridge.model.versions.labels import INSTANCE, origin_of
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
 from bridge.sidecar import guarding, publishing
@@ -339,17 +337,6 @@ def describe_undeployed_edit(
     if deployed and edited.would_undo_deployed_edit(deployed, launcher.read_deployed_digest()):
         return stale_copy_warning(deployed)
     return f"{difference}. `vault-bridge deploy` applies it"
-
-
-def has_hand_made_secret_named_like_entry(
-    engine: OperatorEngine, entries: Collection[DesiredSecret]
-) -> bool:
-    """Return whether a Docker secret that no bridge manages is named after one of the entries."""
-    for name, secret in engine.secrets().items():
-        is_managed = any(label.startswith(PREFIX) for label in secret["Spec"].get("Labels") or ())
-        if not is_managed and any(match_hand_made_name(entry, name) for entry in entries):
-            return True
-    return False
 
 
 def _is_config_edited(config: Path, deployed_content: bytes | None) -> bool:

@@ -82,9 +82,9 @@ def test_folders_with_unreadable_paths_are_not_reported(vault: FakeVault) -> Non
 @pytest.mark.parametrize(
     ("interval", "requests", "level", "words"),
     [
-        (None, 9, Level.OK, "each of 9 paths in Vault is polled every 4.5s"),
-        (None, 4, Level.OK, "each of 9 paths in Vault is polled every 2s, in 4 requests"),
-        (1.0, 4, Level.OK, "every 1s, in 4 requests"),
+        (None, 9, Level.OK, "polls 9 paths in Vault at least every 4.5s"),
+        (None, 4, Level.OK, "polls 9 paths in Vault at least every 2s"),
+        (1.0, 4, Level.OK, "at least every 1s."),
         (1.0, 9, Level.WARNING, "every 1.2s, and not every 1s: `vault.max_rps: 10` allows no more"),
     ],
 )

@@ -11,10 +11,8 @@ from bridge.sidecar.deployment import (
     config_content,
     describe_undeployed_edit,
     digest_of_file_contents,
-    has_hand_made_secret_named_like_entry,
 )
 from bridge.sidecar.launcher import Launcher
-from tests.support.builders import wanted
 
 
 @pytest.fixture
@@ -66,13 +64,3 @@ def test_a_missing_stack_is_noted_only_beside_its_files(launcher):
     assert "`vault-bridge deploy`" in describe_undeployed_edit(engine, launcher, launcher.config)
     launcher.config.unlink()
     assert describe_undeployed_edit(engine, launcher, launcher.config) is None
-
-
-@pytest.mark.parametrize(
-    ("name", "labels", "awaits"),
-    [("db_v2", None, True), ("db_v2", {"vault-bridge.secret": "db"}, False), ("key", {}, False)],
-)
-def test_only_an_entrys_hand_made_secret_awaits_adoption(name, labels, awaits):
-    engine = Mock()
-    engine.secrets.return_value = {name: {"Spec": {"Labels": labels}}}
-    assert has_hand_made_secret_named_like_entry(engine, [wanted("db")]) == awaits

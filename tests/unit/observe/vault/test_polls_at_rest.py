@@ -60,37 +60,11 @@ def test_static_roles_and_leases_keep_their_pace():
     assert [schedule.period_of(unit) for unit in UNITS] == [30, 30, 30, 5, 5]
 
 
-@pytest.mark.parametrize(
-    ("sources", "lookups", "interval", "at_rest", "advice"),
-    [
-        ([PATH], 0, None, 1, "`poll.at_rest: 30s` saves 97 %"),
-        ([ROLE], 2, None, 1, "`poll.at_rest: 30s`"),
-        ([PATH, ROLE], 2, None, 30, "`poll.at_rest: 1m` saves 17 %"),
-        ([PATH, ROLE], 2, None, 300, "`poll.interval: 10m`"),
-        ([PATH, ROLES[1]], 0, None, 30, "`poll.interval: 1m`"),
-        ([PATH, ROLES[2]], 0, None, 30, "`poll.interval: 1m`"),
-        ([PATH], 0, 30, 1, "`poll.interval: 1m` saves 50 %"),
-    ],
-)
-def test_check_names_a_setting_that_helps(sources, lookups, interval, at_rest, advice):
-    load = PollLoad.of([ReadUnit((source,)) for source in sources], lookups=lookups)
-    settings = replace(polling_settings(at_rest=at_rest), poll_interval=interval)
-    (finding,) = check_poll_period(len(sources), load, settings)
-    assert advice in finding.message
-
-
-def test_check_names_no_setting_if_none_helps():
-    settings = polling_settings(at_rest=600)
-    settings = replace(settings, vault=replace(settings.vault, status=StatusSettings()))
-    (finding,) = check_poll_period(1, PollLoad(1), settings)
-    assert "`poll." not in finding.message
-
-
 def test_the_estimate_is_the_sum_of_its_named_parts():
     settings = polling_settings(at_rest=30)
     settings = replace(settings, vault=replace(settings.vault, status=StatusSettings()))
     (finding,) = check_poll_period(11, PollLoad(11, urgent=1), settings)
-    assert "each of 10 KV paths in Vault is polled every 30s. That makes 118,080" in finding.message
+    assert "polls 11 paths in Vault at least every 30s. That makes 118,080" in finding.message
     assert (
         "28,800 for KV paths, 86,400 for single static roles, 2,880 for `vault.status`"
     ) in finding.message
