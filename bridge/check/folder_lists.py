@@ -107,7 +107,6 @@ def check_poll_period(paths: int, load: PollLoad, settings: Settings) -> Iterato
     if not paths:
         return
     interval, max_rps = settings.poll_interval, settings.vault.max_rps
-
     pace = poll_periods_for(load, settings)
     daily = describe_daily_vault_load(periodic_vault_requests_by_purpose(pace, settings))
     every = duration_text(round(pace.longest, 1))

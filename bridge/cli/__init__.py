@@ -102,18 +102,6 @@ for _command in (
     cli.add_command(_command)
 
 
-def _print_error(message: str) -> None:
-    """Print an error, wrapped at word boundaries on a terminal."""
-    if not sys.stderr.isatty():
-        say(message, err=True)
-        return
-    from bridge.encode.console import TextConsole
-    from bridge.report.terminal.rows import print_wrapped
-
-    for line in message.split("\n"):
-        print_wrapped(line, TextConsole(stderr=True))
-
-
 GC_THRESHOLDS = (20_000, 2, 2)
 
 
@@ -129,7 +117,7 @@ def main() -> NoReturn:
         cli(standalone_mode=False)
     except BridgeError as error:
         # Each line of a ConfigError begins with a file and a line, where editors look for them.
-        _print_error(str(error) if isinstance(error, ConfigError) else f"Error: {error}")
+        say(str(error) if isinstance(error, ConfigError) else f"Error: {error}", err=True)
         sys.exit(error.exit_code)
     except click.ClickException as error:
         error.show(buffer := io.StringIO())
@@ -139,7 +127,7 @@ def main() -> NoReturn:
         sys.exit(Exit.UNEXPECTED)
     except Exception as error:  # noqa: BLE001 - a driver's error, whose text may hold anything
         if getattr(error, "errno", None) == errno.ENOSPC:
-            _print_error("Error: the disk to write to is full")
+            say("Error: the disk to write to is full", err=True)
         else:
             logs.logger().error(Event.UNEXPECTED_ERROR, error=logs.describe_traceback(error))
         sys.exit(Exit.UNEXPECTED)

@@ -6,7 +6,6 @@ import json
 import os
 import re
 import sys
-import time
 from collections.abc import Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
@@ -172,18 +171,14 @@ def proposed_mount(options: Options, remedy: str) -> str:
 def _read_running_stack(options: Options, name: str) -> Stack:
     """Read the running services of a stack, or all if ``name`` is empty."""
     from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
-    from bridge.model.swarm.service_kinds import may_need_kind_setting
-    from bridge.observe.swarm.read import read_swarm_view
     from bridge.servers.swarm import Swarm
     from bridge.setup.convert import running_stack, stack_of
 
     configuration = options.load(swarm_only=True)
-    desired = configuration.desired
     with closing(Swarm(configuration.settings.docker)) as swarm:
         services = [service["Spec"] for service in swarm.services()]
         secrets = [secret["Spec"] for secret in swarm.secrets()]
         is_guarded = GUARD_VERSION_KEY in swarm.version()
-        view = read_swarm_view(swarm, desired.instance, time.time(), rollout=desired.rollout)
     stacks = sorted(set(filter(None, map(stack_of, services))))
     if name and name not in stacks:
         present = ", ".join(stacks) or "none"
@@ -195,8 +190,7 @@ def _read_running_stack(options: Options, name: str) -> Stack:
             " manager.",
             err=True,
         )
-    workers = {service.name for service in view.services if may_need_kind_setting(service, view)}
-    return running_stack(services, secrets, desired, name or None, workers=workers)
+    return running_stack(services, secrets, configuration.desired, name or None)
 
 
 def read_stack(files: Sequence[str], name: str) -> Stack:

@@ -90,7 +90,6 @@ def leave(options: Options, /, **given: Any) -> None:
 def _print_script(
     action: Literal["setup", "leave"], options: Options, given: dict[str, Any]
 ) -> None:
-
     from bridge.setup.database_scripts.script import ScriptOptions, database_script
 
     if given["kind"] == "postgres":

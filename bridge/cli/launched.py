@@ -110,7 +110,6 @@ def _prepare_with_local_config(
 ) -> None:
 
     deployment = Deployment(engine, launcher, config)
-
     if login:
         join_networks(engine, launcher, deployment.stack.networking)
     # A deploy before `adopt` would roll the services, so no step up to it may advise one.

@@ -165,7 +165,6 @@ class Screen:
 
     def _render(self) -> Text:
         width, height = self._console.size
-
         waiting_for = (
             "Exiting after the current request" if self.is_stopping() else self._waiting_for
         )

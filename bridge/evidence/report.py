@@ -185,7 +185,6 @@ def _integrity_section(report: AuditReport) -> Iterator[str]:
         yield "Yes, in this period. Versions and ages that date from outside it may lack records."
     elif report.unrecorded_period:
         yield f"**Not for this period.** There is no gap in the {records}, but:"
-
     else:
         yield f"Yes: {records}, without a gap."
     yield ""

@@ -203,7 +203,6 @@ class _CommandWaitState:
     def __init__(
         self, desired: Desired, name: str, until: WaitUntil, *, afresh: bool, since: float
     ) -> None:
-
         self.announced = frozenset[str]()
         self._name, self._instance = name, desired.instance
         self._until = until

@@ -16,13 +16,11 @@ from typing import Any
 
 from bridge.encode.yaml import dump, inline
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm.file_fields import read_mode, read_owner
 from bridge.model.swarm.service import STACK_LABEL, Reference, short_target
-from bridge.model.swarm.service_kinds import steps_to_declare_kind
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.labels import INSTANCE
@@ -103,27 +101,16 @@ def convert(
         _add_services(result, stack, {key: names[secret.name] for key, secret in used.items()})
     else:
         _add_older_versions_to_adopt_names(result.secrets, names, used.values())
-    result.notes += _warnings_about_services(stack, used)
+    result.notes += _redis_warnings(stack, used)
     return result
 
 
-def _warnings_about_services(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
-    """Yield a warning for each Redis server and each worker that takes a converted secret."""
+def _redis_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
+    """Yield a warning for each Redis server that takes a converted secret."""
     for service, locate in stack.redis_servers.items():
         references = stack.services[service]
         if keys := dict.fromkeys(entry.key for entry in references if entry.key in converted):
             yield locate(redis_warning(keys))
-    for service, locate in stack.workers.items():
-        if any(entry.key in converted for entry in stack.services[service]):
-            steps = format_steps(steps_to_declare_kind(_service_name(stack, service)))
-            yield locate(
-                "it may be a worker, whose tasks exit with 0. A worker confirms no version without"
-                f" a `kind`. To do: {steps}"
-            )
-
-
-def _service_name(stack: Stack, key: str) -> str:
-    return key if stack.is_running else f"{stack.name}_{key}"
 
 
 def _entry_names_by_docker_name(
@@ -240,10 +227,11 @@ def _file_fields(reference: StackReference, notes: list[ConfigProblem]) -> dict[
 def _add_services(result: ConvertedSecrets, stack: Stack, names: Mapping[str, str]) -> None:
     """List each service in the entries that it uses; ``names`` has those by the stack's keys."""
     for service, references in stack.services.items():
+        name = service if stack.is_running else f"{stack.name}_{service}"
         for entry in references:
             if entry.key in names:
                 services = result.secrets[names[entry.key]].setdefault("services", {})
-                name, file = _service_name(stack, service), _file_fields(entry, result.notes)
+                file = _file_fields(entry, result.notes)
                 # A service with several files of one secret gets a list of them.
                 if name not in services:
                     services[name] = file
@@ -268,14 +256,8 @@ def running_stack(
     secrets: Sequence[Spec],
     desired: Desired,
     name: str | None,
-    *,
-    workers: Container[str] = (),
 ) -> Stack:
-    """Return the services of a stack, or all, with the hand-made secrets that need an entry.
-
-    Args:
-        workers: The names of the services without a ``kind`` whose tasks exit with 0.
-    """
+    """Return the services of a stack, or all, with the hand-made secrets that need an entry."""
     stack = Stack(name=name or _NO_STACK, is_running=True)
     selected = [service for service in services if name in (None, stack_of(service))]
     selected.sort(key=lambda service: service["Name"])
@@ -297,9 +279,6 @@ def running_stack(
             )
     for service in selected:
         _add_service(stack, service, keys)
-    stack.workers = {
-        service: _problem_factory_for(service) for service in stack.services if service in workers
-    }
     return stack
 
 

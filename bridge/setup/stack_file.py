@@ -8,9 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from bridge.decide.services.workers import MIN_TIMER_RESTART_DELAY
-from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
-from bridge.keys.durations import duration
+from bridge.errors import ConfigError, ConfigProblem
 from bridge.runtime.text_files import MIB
 from bridge.setup.redis import looks_like_redis
 
@@ -83,7 +81,6 @@ class Stack:
         notes: Warnings about entries that Docker reads differently than they appear.
         unfollowed: The notes about ``include`` and ``extends``, whose files are not read.
         redis_servers: The services that seem to be Redis, or a fork of it.
-        workers: The services whose tasks seem to exit with 0 and be restarted.
         is_running: Whether it was read from the swarm, so that its keys are Docker's own names.
     """
 
@@ -94,7 +91,6 @@ class Stack:
     notes: list[ConfigProblem] = field(default_factory=list)
     unfollowed: list[ConfigProblem] = field(default_factory=list, kw_only=True)
     redis_servers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
-    workers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     is_running: bool = field(default=False, kw_only=True)
 
     def add(
@@ -119,8 +115,6 @@ class Stack:
                 self.unfollowed.append(problem((*at, "extends"), _NOT_FOLLOWED_NOTE))
             if looks_like_redis(settings):
                 self.redis_servers[service] = partial(problem, at)
-            if _restart_delay(settings) >= MIN_TIMER_RESTART_DELAY:
-                self.workers[service] = partial(problem, at)
             references = file.references(settings, at)
             earlier = self.services.get(service)
             self.services[service] = (
@@ -156,17 +150,6 @@ class Stack:
             # The files that were not followed may declare them.
             raise ConfigError(tuple(self.unfollowed) or missing)
         return {reference.key: self.secrets[reference.key] for reference in references}
-
-
-def _restart_delay(service: Mapping[str, Any]) -> float:
-    """Return the seconds between two runs; 0 for a server or a job, and if they are unknown."""
-    if service.get("healthcheck") or service.get("ports"):
-        return 0.0
-    try:
-        policy = service["deploy"]["restart_policy"]
-        return duration(policy["delay"]) if policy.get("condition", "any") == "any" else 0.0
-    except PARSE_ERRORS:
-        return 0.0
 
 
 @dataclass(frozen=True, slots=True)

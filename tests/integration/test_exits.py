@@ -67,15 +67,6 @@ def test_a_server_that_exits_with_0_at_each_refusal_confirms_no_typo(lab):
     assert not bridge.lines("rolling")
 
 
-def test_convert_names_a_running_service_whose_tasks_exit_with_0(lab):
-    lab.swarm.call("POST", "/secrets/create", {"Name": lab.name("mail"), "Data": "eA=="})
-    secrets = [(lab.name("mail"), "key")]
-    lab.service("api", runs=False, replicas=1, command=["sleep", "1"], secrets=secrets)
-    lab.secret("key", {})
-    eventually(lambda: exits(lab) > 1)
-    assert f"`{lab.name('api')}: {{kind: worker}}`" in lab.run("config", "convert").stderr
-
-
 def test_a_timer_proves_a_version_by_one_run_and_is_healthy_during_its_delay(lab):
     """Swarm pauses each update of it, since the run is shorter than ``monitor``."""
     timer = "grep -q poison /run/secrets/key && exit 3; sleep 0.5"
