@@ -9,6 +9,7 @@ from bridge.operate.refusal import RequestRefused
 from bridge.operate.requests import Operator
 from tests.support.fakes.store import secrets_of
 from tests.unit.decide.aliases.stack import NAMES, Stack
+from tests.unit.decide.inputs.fields_shop import Shop
 
 DATABASE = NAMES[0]
 
@@ -88,3 +89,24 @@ def test_a_rollback_needs_an_approval_of_its_own(is_deleted):
 
     assert "Version 1" in stack.approve()
     assert stack.value_of(DATABASE) == "p1"
+
+
+@pytest.mark.parametrize("rotated", ["DB", "KEY"])
+@pytest.mark.parametrize("password", ["DB", "KEY"])
+def test_of_several_files_only_a_change_of_the_password_holds_the_database(password, rotated):
+    shop = Shop()
+    (key,) = secrets_of(shop.swarm.service(shop.services["pay"])["Spec"]["TaskTemplate"])
+
+    def change(spec):
+        container = spec["TaskTemplate"]["ContainerSpec"]
+        variable = f"POSTGRES_PASSWORD_FILE=/run/secrets/{password}"
+        container |= {"Image": "postgres", "Env": [variable]}
+        container["Secrets"].append(key)
+
+    shop.swarm.edit(shop.services["db"], change)
+    shop.cycles_come_to_rest()
+    before = shop.mounted("db")
+    shop.patch(**{rotated: "new"})
+    is_held = rotated == password
+    assert shop.mounted("db") == (before if is_held else before | {rotated: "new"})
+    assert (Reason.RESTART_UNSAFE in shop.holds) == is_held

@@ -63,9 +63,15 @@ def _unapproved_harms(rollout: ServiceRollout, binding: Binding) -> list[Harm]:
 def _changing_targets(binding: Binding) -> Iterator[str]:
     """Yield the files that the change adds, or whose content it may change."""
     wanted = binding.wanted
-    same_content = wanted.unchanged | {wanted.id} if wanted else frozenset()
+    # Compare file by file: a version's id is that of its first file, and says nothing of the rest.
+    same_files = {
+        (version.id, name)
+        for version in binding.target.all_versions
+        for name, file in version.files.items()
+        if wanted and (version.id == wanted.id or file.id in wanted.unchanged)
+    }
     for ref in binding.files.references:
-        if same_content.isdisjoint((ref.secret_id, ref.docker_id)):
+        if (ref.secret_id, ref.file) not in same_files:
             yield ref.target
     for file in binding.files.adds:
         yield file.target or binding.name
