@@ -36,8 +36,7 @@ from bridge.model.cycle.world import LastRead, World
 from bridge.model.reporting.events import Event
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
-from bridge.observe.swarm.cache import SwarmCache
-from bridge.observe.swarm.own_writes import CacheInvalidatingSwarm
+from bridge.observe.swarm.cache import CacheInvalidatingSwarm, SwarmCache
 from bridge.observe.vault.requests import read_kv_version_metadata
 from bridge.operate.fresh_read import answer_requests_to_read_vault
 from bridge.report.log.actions import ActionLog

@@ -6,6 +6,7 @@ should contain only the user name, but the password is masked to be safe.
 
 from __future__ import annotations
 
+import re
 import socket
 import ssl
 from collections.abc import Mapping
@@ -18,7 +19,6 @@ from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck, Tls
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_values
-from bridge.servers.postgresql_errors import may_mean_unknown_database, means_credential_is_refused
 from bridge.servers.tls import client_context
 
 TIMEOUT = 5.0
@@ -132,7 +132,7 @@ def _log_in_to_postgresql(precheck: Precheck, user: str, password: str) -> None:
     except pg8000.native.DatabaseError as error:
         details = error.args[0] if error.args and isinstance(error.args[0], dict) else {}
         text = ": ".join(str(details[key]) for key in "MD" if key in details)
-        if may_mean_unknown_database(details):
+        if details.get("C") == _PGBOUNCER and details.get("M") in _PGBOUNCER_REFUSALS:
             text += " (PgBouncer: a wrong credential, or a database in `precheck` that it lacks)"
         raise _DatabaseLoginError(
             text or "it gives no reason", means_credential_is_refused(details, user)
@@ -209,3 +209,44 @@ def _log_in_to_mysql(precheck: Precheck, user: str, password: str) -> None:
         text = "it takes this password over TLS only, or with the package `cryptography` installed"
         raise _DatabaseLoginError(text, of_credential=False) from None
     connection.close()
+
+
+# --- whose fault an error of PostgreSQL, or of PgBouncer before it, is ----------------------------
+
+
+_REFUSING_CLASSES = ("28", "42")
+"""Classes of SQLSTATE: the login is refused, or a privilege such as ``CONNECT`` is missing."""
+
+_PGBOUNCER = "08P01"
+"""PgBouncer's code for all of its own errors, such as a full pool, so only the text can tell."""
+
+_PGBOUNCER_REFUSALS = (
+    "SASL authentication failed",
+    "password authentication failed",
+    '"trust" authentication failed',
+    "no such user",
+)
+"""Its failures of LDAP and PAM are left out: an outage of the directory has the same text."""
+
+_SERVER_REFUSAL = re.compile(
+    r'password authentication failed for user "'
+    r'|role ".*" (does not exist|is not permitted to log in)'
+    r'|permission denied for database "'
+)
+"""The server's refusals, which PgBouncer may quote under its own code."""
+
+_NAMED_USER = re.compile(r'\b(?:user|role) "([^"]+)"')
+
+
+def means_credential_is_refused(error: Mapping[str, str], user: str) -> bool:
+    """Return whether an error, given by its fields in the protocol, is the credential's fault."""
+    code, message = error.get("C", ""), error.get("M", "")
+    if error.get("R") == "ClientAuthentication" or "pg_hba.conf" in message:
+        return False  # the server does not let this machine in, or the pooler's
+    named = _NAMED_USER.search(message)
+    is_from_pooler = "R" not in error  # the server names the routine that has raised an error
+    if is_from_pooler and named and named[1] != user:
+        return False  # the pooler's own login has failed, such as that of its `auth_user`
+    if code == _PGBOUNCER:
+        return message in _PGBOUNCER_REFUSALS or bool(_SERVER_REFUSAL.search(message))
+    return code.startswith(_REFUSING_CLASSES)

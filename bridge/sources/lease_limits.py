@@ -29,7 +29,7 @@ def policy_rule_to_read_mount_ttls(source: Source) -> Rule:
 
 def max_ttl_of_role_mount(vault: Vault, source: Source) -> TtlLimit:
     """Return the limit of the mount that has a role."""
-    return _ttl_limit_of_mount(_mount_of(source), ttls_of_role_mount(vault, source).max_ttl)
+    return _max_ttl_of_mount(vault, _mount_of(source), f"roles/{source.role_name}")
 
 
 def ttls_of_role_mount(vault: Vault, source: Source) -> RoleDocument:
@@ -59,7 +59,7 @@ def custody_token_ttl_limits(vault: Vault) -> list[TtlLimit]:
         limits.append(TtlLimit(seconds, "`token_explicit_max_ttl` of the custody's token role"))
     # The mount limits each renewal of a periodic token, but not its lifetime.
     if token_role and not token_role.get("token_period"):
-        limits.append(_max_ttl_of_token_mount(vault))
+        limits.append(_max_ttl_of_mount(vault, "auth/token", "create"))
     return limits
 
 
@@ -75,17 +75,12 @@ def custody_token_renewal_period(vault: Vault) -> TtlLimit | None:
     period = (vault.leases.token_role() or {}).get("token_period")
     if not period:
         return None
-    mount = _max_ttl_of_token_mount(vault)
+    mount = _max_ttl_of_mount(vault, "auth/token", "create")
     if mount.seconds < period:  # also if it is not known
         return mount
     return TtlLimit(period, "`token_period` of the custody's token role")
 
 
-def _max_ttl_of_token_mount(vault: Vault) -> TtlLimit:
-    return _ttl_limit_of_mount(
-        "auth/token", vault.leases.roles.effective_ttls("auth/token", "create").max_ttl
-    )
-
-
-def _ttl_limit_of_mount(mount: str, seconds: float) -> TtlLimit:
+def _max_ttl_of_mount(vault: Vault, mount: str, below: str) -> TtlLimit:
+    seconds = vault.leases.roles.effective_ttls(mount, below).max_ttl
     return TtlLimit(seconds, f"`max_lease_ttl` of the mount {mount}/ (or of the server)")

@@ -174,7 +174,7 @@ def test_server_that_ignores_paging_is_queried_once(
 ) -> None:
     """The server ignores `limit` and `after`, and always lists everything."""
     for page in (2, 3, 4, 500):
-        monkeypatch.setattr("bridge.servers.vault.folders.PAGE_SIZE", page)
+        monkeypatch.setattr("bridge.servers.vault.kv.PAGE_SIZE", page)
         server.requests.clear()
         server.reply = replies(Reply(200, {"data": LISTED}))
         documents = read_unit(vault, unit(), with_retries=False)
@@ -186,7 +186,7 @@ def test_server_that_ignores_paging_is_queried_once(
 def test_listing_that_never_advances_is_abandoned(
     server: ScriptedServer, vault: Vault, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bridge.servers.vault.folders.PAGE_SIZE", 2)
+    monkeypatch.setattr("bridge.servers.vault.kv.PAGE_SIZE", 2)
     first = {"keys": ["a", "b"], "key_info": {"a": RAW, "b": RAW}}
     server.reply = replies(Reply(200, {"data": first}))
     assert read_unit(vault, unit(), with_retries=False) == UnbatchedReason.COSTLIER

@@ -13,7 +13,7 @@ from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.text.times import parse_nanoseconds
 from bridge.servers.vault import Vault
-from bridge.servers.vault.static import Password, StaticRoleClient
+from bridge.servers.vault.roles import Password, StaticRoleClient
 from bridge.sources.static.source import StaticRoles
 from tests.support.database import Database
 from tests.support.fakes import Clock, FakeVault

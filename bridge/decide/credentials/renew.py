@@ -23,8 +23,11 @@ from bridge.decide.credentials.orphaned_users import (
 from bridge.decide.credentials.revoke import (
     action_to_mark_credential_ended,
     clean_up_after_lease,
+    hold_for_recorded_failure,
+    hold_if_due_revocation_is_skipped,
     ids_safe_to_retire,
     is_revocation_requested,
+    plan_label_of_failed_revocation,
     plan_retirement,
     step_for_retiring_generation,
 )
@@ -40,11 +43,6 @@ from bridge.decide.credentials.stage import (
     lease_action,
     lease_renewal_action,
     why_credential_was_lost,
-)
-from bridge.decide.credentials.unrevoked import (
-    hold_for_recorded_failure,
-    hold_if_due_revocation_is_skipped,
-    plan_label_of_failed_revocation,
 )
 from bridge.decide.credentials.usable import may_still_work
 from bridge.decide.decision import (

@@ -246,7 +246,7 @@ def _with_expiry_and_renewal_state(generation: Generation, context: Context) -> 
     role = vault_role_of_lease(version, context.vault)
     if lease and isinstance(role, RoleDocument) and role.max_ttl:
         generation = replace(generation, longest=lease.started + role.max_ttl)
-    delay = version.identity.source.delay
+    delay = version.identity.source.ready_after
     ready_at = context.memory.event_time(version.id, version.created, context.now) + delay
     generation = replace(
         generation,

@@ -27,11 +27,6 @@ from bridge.model.versions.documents import CredentialState, Deletion, Document,
 _KINDS: list[type[Source]] = []
 
 
-def _qualified_name(kind: type[Source]) -> tuple[str, str]:
-    """Return the module and name of a ``Source`` subclass; the name alone may not be unique."""
-    return kind.__module__, kind.__qualname__
-
-
 class InvalidatedBy(StrEnum):
     """How a credential becomes invalid: its lease ends, its role is rotated, or it expires.
 
@@ -111,10 +106,15 @@ class Source(ABC):
     None if that may be true of any field.
     """
 
+    not_remade: ClassVar[str] = ""
+    """Why the command ``resync`` cannot recreate this source's versions; empty if it can."""
+    ready_after: float = 0.0
+    """Seconds that a new credential needs before it works; no service gets it earlier."""
+
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
         # ``dataclass(slots=True)`` creates the class a second time; keep only the second one.
-        _KINDS[:] = [kind for kind in _KINDS if _qualified_name(kind) != _qualified_name(cls)]
+        _KINDS[:] = [kind for kind in _KINDS if repr(kind) != repr(cls)]
         _KINDS.append(cls)
 
     def __str__(self) -> str:
@@ -209,8 +209,8 @@ class Source(ABC):
 
     @property
     def lease_prefix(self) -> str:
-        """The prefix of its lease ids; empty if it issues no leases itself."""
-        return ""
+        """The prefix of its lease ids, empty if it issues none. No other lease is touched."""
+        return f"{self.mount}/{self.vault_path}/" if self.leased and self.has_lease else ""
 
     @property
     def role_name(self) -> str:
@@ -221,11 +221,6 @@ class Source(ABC):
     def request(self) -> tuple[str, Mapping[str, Any]]:
         """The HTTP method and parameters of the request to Vault that issues a credential."""
         return "GET", {}
-
-    @property
-    def delay(self) -> float:
-        """Seconds that a new credential needs before it works; no service gets it earlier."""
-        return 0.0
 
     def lease_role(self, leased: StoredLease) -> Source | None:
         """Return the Vault role that issued a generation's lease, as a ``Source``.
@@ -258,11 +253,6 @@ class Source(ABC):
         return role == self.role_name
 
     # --- messages ---------------------------------------------------------------------------------
-
-    @property
-    def not_remade(self) -> str:
-        """Why the command ``resync`` cannot recreate this source's versions; empty if it can."""
-        return ""
 
     def vanished(self, docker_name: str, leased: StoredLease | None) -> str:
         """Return the message for a credential that expired, or that others revoked or rotated."""

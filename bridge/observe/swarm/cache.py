@@ -29,12 +29,14 @@ from math import ceil, inf
 from typing import Any, TypeVar, cast
 
 from bridge.model.configuration.desired import Rollout
+from bridge.model.content.payload import Concealed
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, UPDATE_IN_PROGRESS, Service, Task
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import state_config_name
 from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
+from bridge.servers.swarm.writable import SwarmWrapper, WritableSwarm
 
 FULL_READ_INTERVAL = 60.0
 """Seconds between two full reads."""
@@ -52,6 +54,7 @@ each."""
 
 MAX_SHARE_OF_SERVICES_READ_BY_ID, MAX_SHARE_OF_SECRETS_READ_BY_ID = 1 / 4, 1 / 10
 """In a large swarm, the shares of all objects above which listing everything is cheaper."""
+
 
 Json = Mapping[str, Any]
 
@@ -380,3 +383,55 @@ class ParseCache:
             return cast("_T", entry[1])
 
         return parse_if_written
+
+
+class CacheInvalidatingSwarm(SwarmWrapper):
+    """A swarm that invalidates each object which it writes, even if the write fails.
+
+    The events of the bridge's own writes may come late or never. So each method of ``Swarm`` that
+    writes needs one here, which a test checks.
+    """
+
+    def __init__(self, swarm: WritableSwarm, cache: SwarmCache) -> None:
+        super().__init__(swarm)
+        self._cache = cache
+
+    def create_secret(
+        self, name: str, data: Concealed, labels: Mapping[str, str], template_driver: str = ""
+    ) -> str:
+        """Create a Docker secret and return its id."""
+        try:
+            secret_id = self._swarm.create_secret(name, data, labels, template_driver)
+        except BaseException:
+            # an unknown Docker secret has the name, or may have it now
+            self._cache.invalidate_all()
+            raise
+        self._cache.invalidate(secrets=[secret_id])
+        return secret_id
+
+    def set_secret_labels(
+        self, secret_id: str, index: int, name: str, labels: Mapping[str, str]
+    ) -> None:
+        """Replace the labels of a Docker secret."""
+        self._cache.invalidate(secrets=[secret_id])
+        self._swarm.set_secret_labels(secret_id, index, name, labels)
+
+    def remove_secret(self, secret_id: str) -> None:
+        """Remove a Docker secret."""
+        self._cache.invalidate(secrets=[secret_id])
+        self._swarm.remove_secret(secret_id)
+
+    def create_config(self, name: str, data: bytes, labels: Mapping[str, str]) -> str:
+        """Create the state config and return its id."""
+        self._cache.invalidate(config=True)
+        return self._swarm.create_config(name, data, labels)
+
+    def set_config_labels(self, config: dict[str, Any], labels: Mapping[str, str]) -> None:
+        """Replace the labels of the state config."""
+        self._cache.invalidate(config=True)
+        self._swarm.set_config_labels(config, labels)
+
+    def update_service(self, service_id: str, index: int, spec: Json) -> None:
+        """Replace the spec of a service."""
+        self._cache.invalidate(services=[service_id])
+        self._swarm.update_service(service_id, index, spec)

@@ -15,9 +15,8 @@ from bridge.model.versions.source import Source
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.answers import HttpError, Json
-from bridge.servers.vault.folders import FolderMetadataLister, PathLister
 from bridge.servers.vault.http import Http, RateLimit
-from bridge.servers.vault.kv import KvClient
+from bridge.servers.vault.kv import FolderMetadataLister, KvClient, PathLister
 from bridge.servers.vault.leases import Leases
 from bridge.servers.vault.login import Login, login_path
 from bridge.servers.vault.login_end import (
@@ -26,8 +25,8 @@ from bridge.servers.vault.login_end import (
     read_certificate_end,
     read_login_end,
 )
+from bridge.servers.vault.roles import StaticRoleClient
 from bridge.servers.vault.session import Session, data_of, error_for_response
-from bridge.servers.vault.static import StaticRoleClient
 from bridge.servers.vault.token_expiry import TokenExpiry
 from bridge.servers.vault.transit import Transit
 

@@ -14,7 +14,7 @@ from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, Vaul
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.vault.folder import Folder
 from bridge.servers.vault.answers import HttpError, Json
-from bridge.servers.vault.folders import list_folder
+from bridge.servers.vault.kv import list_folder
 from bridge.servers.vault.session import Session, data_of, error_for_response
 
 _JSON_LIMIT_ERROR = re.compile(

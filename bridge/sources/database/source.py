@@ -19,6 +19,9 @@ class DatabaseRole(Source):
 
     key: ClassVar[str] = "database"
     leased: ClassVar[bool] = True
+    not_remade: ClassVar[str] = (
+        "Vault gives a leased credential out once, and it is in its Docker secret only"
+    )
     paired_fields: ClassVar[frozenset[str] | None] = frozenset(("username", "password"))
 
     namespace: str
@@ -51,13 +54,3 @@ class DatabaseRole(Source):
     def role_name(self) -> str:
         """The name of the Vault role."""
         return self.role
-
-    @property
-    def lease_prefix(self) -> str:
-        """The prefix of its lease ids; the bridge touches no other lease."""
-        return f"{self.mount}/creds/{self.role}/"
-
-    @property
-    def not_remade(self) -> str:
-        """The explanation of why a generation's Docker secret cannot be recreated."""
-        return "Vault gives a leased credential out once, and it is in its Docker secret only"

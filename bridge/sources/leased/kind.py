@@ -20,9 +20,9 @@ from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import check_username_and_password, rounded_up_duration
-from bridge.sources.database.kind import check_role_ttls
-from bridge.sources.database.statements import (
+from bridge.sources.database.kind import (
     check_mongodb_revocation_database,
+    check_role_ttls,
     finding_for_revocation_that_keeps_users,
 )
 from bridge.sources.kind import NewCredential, config_keys_of
@@ -128,7 +128,7 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
     def accept(self, vault: Vault, source: Source, issued: IssuedCredential) -> NewCredential:
         """Refuse a lease that would be replaced before it is ready."""
         credential = super().accept(vault, source, issued)
-        if not issued.renewable and issued.ttl <= 2 * source.delay:
+        if not issued.renewable and issued.ttl <= 2 * source.ready_after:
             message = (
                 f"leases of {source} last {rounded_up_duration(issued.ttl)} and cannot be renewed"
             )

@@ -31,6 +31,9 @@ class LeasedPath(Source):
 
     key: ClassVar[str] = "leased"
     leased: ClassVar[bool] = True
+    not_remade: ClassVar[str] = (
+        "Vault gives a leased credential out once, and it is in its Docker secret only"
+    )
     layout: ClassVar[int] = 2
     paired_fields: ClassVar[frozenset[str] | None] = None
 
@@ -77,11 +80,6 @@ class LeasedPath(Source):
         return self.method, self.data
 
     @property
-    def delay(self) -> float:
-        """Seconds until a new credential works: ``ready_after``."""
-        return self.ready_after
-
-    @property
     def role_name(self) -> str:
         """The last part of the path, which most engines take as the role."""
         return self.endpoint.rpartition("/")[2]
@@ -93,16 +91,6 @@ class LeasedPath(Source):
         if not mount or verb not in _ENDPOINTS_FOLLOWED_BY_ROLE:
             return ()
         return tuple("/".join((*mount, folder, role)) for folder in ("roles", "role"))
-
-    @property
-    def lease_prefix(self) -> str:
-        """The prefix of its lease ids; the bridge touches no other lease."""
-        return f"{self.mount}/{self.endpoint}/"
-
-    @property
-    def not_remade(self) -> str:
-        """The explanation of why a generation's Docker secret cannot be recreated."""
-        return "Vault gives a leased credential out once, and it is in its Docker secret only"
 
 
 def digest_of_request_parameters(data: Mapping[str, Any]) -> str:

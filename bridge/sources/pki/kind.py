@@ -151,8 +151,14 @@ class Pki(Kind[PkiRole, PkiSection]):
         return templates.fault_with_sample_certificate(content, issuer.chain_length)
 
     def is_revoked(self, vault: Vault, source: PkiRole, leased: Leased) -> bool:
-        """Look up the certificate by its serial number."""
-        return requests.is_revoked(vault, source, leased.serial)
+        """Look up a certificate, which needs no rule. An unstored one is not revoked."""
+        try:
+            stored = vault.read(source, f"{source.mount}/cert/{leased.serial}")
+        except VaultRefused as error:
+            if error.reason == Reason.PATH_MISSING:
+                return False
+            raise
+        return bool(stored["revocation_time"])
 
     def revoked_issuer(self, vault: Vault, source: PkiRole, leased: Leased) -> str | None:
         """Look up the issuer that signed the certificate, which the role may have left since."""

@@ -124,16 +124,6 @@ def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCreden
     return NewCredential({name: data[name] for name in FIELDS}, created, labels, let_go)
 
 
-def is_revoked(vault: Vault, source: PkiRole, serial: str) -> bool:
-    """Look up a certificate, which needs no rule. One that Vault has not stored is not revoked."""
-    try:
-        return bool(vault.read(source, f"{source.mount}/cert/{serial}")["revocation_time"])
-    except VaultRefused as error:
-        if error.reason == Reason.PATH_MISSING:
-            return False
-        raise
-
-
 def revoke(vault: Vault, source: PkiRole, serial: str) -> None:
     """Revoke a certificate; ``RevocationFailed`` means that no later try can succeed."""
     try:

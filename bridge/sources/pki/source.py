@@ -48,6 +48,9 @@ class PkiRole(Source):
 
     key: ClassVar[str] = "pki"
     leased: ClassVar[bool] = True
+    not_remade: ClassVar[str] = (
+        "Vault gives a private key out once, and it is in its Docker secret only"
+    )
     has_lease: ClassVar[bool] = False
     has_fixed_expiry: ClassVar[bool] = True
     layout: ClassVar[int] = 2
@@ -205,11 +208,6 @@ class PkiRole(Source):
             final = f"its issuer expires at {expiry}: {self.replace_issuer_remedy}"
             return CredentialState(life, min(expires_at, document.expires), final=final)
         return state
-
-    @property
-    def not_remade(self) -> str:
-        """The explanation of why a generation's Docker secret cannot be recreated."""
-        return "Vault gives a private key out once, and it is in its Docker secret only"
 
     def vanished(self, docker_name: str, leased: StoredLease | None) -> str:
         """Describe a certificate that became invalid without the bridge revoking it."""

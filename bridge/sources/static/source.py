@@ -35,6 +35,9 @@ class StaticRoles(RoleSet):
 
     key: ClassVar[str] = "static"
     leased: ClassVar[bool] = True
+    not_remade: ClassVar[str] = (
+        "a password belongs to one generation, and revoking it rotates its static role"
+    )
     has_lease: ClassVar[bool] = False
 
     namespace: str
@@ -124,11 +127,6 @@ class StaticRoles(RoleSet):
     def holds_role(self, role: str) -> bool:
         """Return whether a role belongs to this source."""
         return role in self.roles
-
-    @property
-    def not_remade(self) -> str:
-        """The explanation of why a generation's Docker secret cannot be recreated."""
-        return "a password belongs to one generation, and revoking it rotates its static role"
 
     def vanished(self, docker_name: str, leased: StoredLease | None) -> str:
         """Describe a password that became invalid without the bridge rotating its role."""

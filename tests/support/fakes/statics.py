@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from bridge.errors import VaultUnreachable
 from bridge.model.versions.documents import StaticDocument, StaticRole
-from bridge.servers.vault.static import Password
+from bridge.servers.vault.roles import Password
 from bridge.sources.static.source import StaticRoles
 from tests.support.fakes.leases import FakeLeases, Lease
 from tests.support.fakes.store import Clock

@@ -9,7 +9,7 @@ from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.vault.folder import CachedResponse, ReadUnit, UnbatchedReason
 from bridge.model.versions.documents import Document
-from bridge.servers.vault.folders import Read
+from bridge.servers.vault.kv import Read
 from bridge.sources.kv.source import KvPath
 from tests.support.fakes.leases import FakeLeases
 from tests.support.fakes.statics import FakeStaticRoles

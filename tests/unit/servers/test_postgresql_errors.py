@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.servers.postgresql_errors import means_credential_is_refused
+from bridge.servers.database_login import means_credential_is_refused
 
 CACHED = "server login has been failing, cached error: {} (server_login_retry)"
 

@@ -11,7 +11,7 @@ import pytest
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reporting.findings import Level
 from bridge.model.versions.documents import NEVER_ROTATED
-from bridge.servers.vault.static import StaticRoleClient
+from bridge.servers.vault.roles import StaticRoleClient
 from bridge.sources.database.kind import check_revocation_statements
 from bridge.sources.static.kind import check_static_roles
 from bridge.sources.static.source import StaticRoles

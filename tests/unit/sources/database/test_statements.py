@@ -6,8 +6,10 @@ import pytest
 
 from bridge.model.reporting.findings import Level
 from bridge.servers.vault.roles import where_role_keeps_database_users
-from bridge.sources.database.kind import check_revocation_statements
-from bridge.sources.database.statements import check_mongodb_revocation_database
+from bridge.sources.database.kind import (
+    check_mongodb_revocation_database,
+    check_revocation_statements,
+)
 from tests.support.builders import ROLE
 
 DROP = "DROP USER '{{name}}'@'%'; KILL USER '{{name}}'"
