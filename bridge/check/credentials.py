@@ -41,7 +41,7 @@ from bridge.report.terminal.rows import abbreviated_list
 from bridge.servers.vault import Vault
 from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL
 from bridge.sources.checks import check_capabilities
-from bridge.sources.lease_limits import (
+from bridge.sources.leasing import (
     TtlLimit,
     custody_token_renewal_period,
     custody_token_ttl_limits,
@@ -49,7 +49,6 @@ from bridge.sources.lease_limits import (
     ttls_of_role_mount,
 )
 from bridge.sources.pki import requests
-from bridge.sources.pki.checks import certificate_lifetime
 from bridge.sources.pki.source import PkiRole
 
 _WEEKEND = 64 * UNITS["h"]
@@ -169,10 +168,8 @@ class OutageToleranceReader:
             limits = [TtlLimit(period, "the roles' `rotation_period`")]
         elif isinstance(document, IssuerDocument) and isinstance(source, PkiRole):
             role = requests.read_pki_role(self._vault, source)
-            if requests.is_certificate_lifetime_known(self._vault, source, role):
-                lifetime = certificate_lifetime(
-                    source, requests.effective_certificate_ttls(self._vault, source, role)
-                )
+            lifetime, is_known = requests.certificate_lifetime(self._vault, source, role)
+            if is_known:
                 limits = [TtlLimit(lifetime, "the certificate's `ttl`")]
         return [limit for limit in limits if limit.seconds]
 

@@ -89,8 +89,11 @@ def check_vault(
     for source, document in view.paths.items():
         if isinstance(document, Unreadable):
             yield _finding_for_unreadable_source(source, document, desired)
-        else:
+            continue
+        try:
             yield from kind_of(source).check(vault, source, document, desired, now)
+        except VaultError as error:
+            yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
     with_contested = _with_contested_paths(vault, view, desired, now)
     if readers:
         yield from check_values(vault, with_contested, readers, desired, now)

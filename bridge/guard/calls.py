@@ -193,11 +193,9 @@ class _DockerApiRequest:
         others = [
             each for each in map(_parse_docker_secret, listed) if each.labels.get(SECRET) != name
         ]
-        self.rules.check_tree_quota(others)
+        room = self.rules.check_tree_quota(others)
         index = max((raw["Version"]["Index"] for raw in listed), default=0)
-        self.quota.record_remaining_quota(
-            self.rules, self.rules.remaining_tree_quota(others) - 1, index
-        )
+        self.quota.record_remaining_quota(self.rules, room - 1, index)
 
     def update_secret(self) -> None:
         raw = self._get(f"/secrets/{self.object_id}")

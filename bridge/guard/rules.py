@@ -136,18 +136,19 @@ class GuardRules:
         """Return whether a secret has an entry of its own, and is of no tree."""
         return name in self._listed
 
-    def check_tree_quota(self, own: Iterable[DockerSecret]) -> None:
-        """Allow a further secret of a tree. Paths that are gone keep their versions for a time."""
-        if self.remaining_tree_quota(own) <= 0:
+    def check_tree_quota(self, own: Iterable[DockerSecret]) -> int:
+        """Allow a further secret of a tree, and return for how many there is room.
+
+        Paths that are gone keep their versions for a time.
+        """
+        names = {each.labels.get(SECRET) for each in own} - self._listed.keys()
+        room = self._max_tree_secrets - sum(bool(self.configured(name)) for name in names)
+        if room <= 0:
             remedy = "`forget` those that are gone, or raise `max_secrets`"
             raise GuardRefusal(
                 GuardRule.QUOTA, f"the trees have {self._max_tree_secrets} secrets: {remedy}"
             )
-
-    def remaining_tree_quota(self, own: Iterable[DockerSecret]) -> int:
-        """Return how many further secrets the trees may have."""
-        names = {each.labels.get(SECRET) for each in own} - self._listed.keys()
-        return self._max_tree_secrets - sum(bool(self.configured(name)) for name in names)
+        return room
 
     def check_secret_removal(self, present: DockerSecret) -> None:
         """Allow it for the instance's own."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from bridge.model.stored.alias import labels_of_other_tools
@@ -50,26 +51,14 @@ def filter_fields(value: Any, listing: Any) -> Any:
     return {key: filter_fields(value[key], part) for key, part in listing.items() if key in value}
 
 
-def bridge_labels(labels: Mapping[str, str] | None) -> dict[str, str]:
-    """Return the labels that bridges write, or that ask a bridge for something."""
-    return {key: value for key, value in (labels or {}).items() if key.startswith(PREFIX)}
+def bridge_labels(labels: Mapping[str, str] | None, also: tuple[str, ...] = ()) -> dict[str, str]:
+    """Return the labels that bridges write or that ask a bridge for something, and ``also``."""
+    items = (labels or {}).items()
+    return {key: value for key, value in items if key.startswith(PREFIX) or key in also}
 
 
 def _allowlist_of_keys(*keys: str) -> Json:
     return dict.fromkeys(keys, True)
-
-
-def _bridge_and_stack_labels(labels: Mapping[str, str]) -> dict[str, str]:
-    return bridge_labels(labels) | (
-        {STACK_LABEL: labels[STACK_LABEL]} if STACK_LABEL in labels else {}
-    )
-
-
-def _bridge_stack_and_cronjob_labels(labels: Mapping[str, str]) -> dict[str, str]:
-    """Return the bridges' labels, and those that say what starts a job."""
-    return _bridge_and_stack_labels(labels) | (
-        {CRONJOB_LABEL: labels[CRONJOB_LABEL]} if CRONJOB_LABEL in labels else {}
-    )
 
 
 def _redacted_health_test(test: list[str]) -> list[str]:
@@ -112,14 +101,14 @@ TASK = _OBJECT | {
 _SECRET = _OBJECT | {
     "Spec": {
         "Name": True,
-        "Labels": _bridge_and_stack_labels,
+        "Labels": partial(bridge_labels, also=(STACK_LABEL,)),
         "Templating": _allowlist_of_keys("Name"),
     }
 }
 _SERVICE = _OBJECT | {
     "Spec": {
         **_allowlist_of_keys("Name", "Mode", "UpdateConfig", "RollbackConfig", "EndpointSpec"),
-        "Labels": _bridge_stack_and_cronjob_labels,
+        "Labels": partial(bridge_labels, also=(STACK_LABEL, CRONJOB_LABEL)),
         "TaskTemplate": {
             **_allowlist_of_keys("RestartPolicy", "ForceUpdate"),
             "Placement": _allowlist_of_keys("Constraints"),

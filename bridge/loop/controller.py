@@ -126,8 +126,7 @@ class Loop:
         add_instance_and_bridge_to_logs(configuration.desired.instance, this_host())
         log = logger()
         self._desired = configuration.desired
-        self._docker = configuration.settings.docker
-        self._interval_is_auto = configuration.settings.poll_interval is None
+        self._settings = configuration.settings
         self._clock = clock or Clock()
         self._wiring = Wiring(
             configuration, clock=self._clock, ttl=ttl, vault=vault, swarm=swarm, rechecks=rechecks
@@ -146,7 +145,6 @@ class Loop:
         self._publish = publish or (lambda _: None)
         self._credential_lookup_due = 0.0 if configuration.settings.http else inf
         self._credential_expiry: float | None = None
-        self._is_expiry_in_file = configuration.settings.vault.auth.states_its_expiry
         self._is_token_expiring = False
         self._event_pace = EventRateLimiter()
         self._resumed_at = self._clock.boot()
@@ -335,7 +333,7 @@ class Loop:
             self._credential_lookup_due = now
         if now < self._credential_lookup_due:
             return self._credential_expiry
-        if self._is_expiry_in_file:  # it is known even while Vault refuses the login
+        if self._settings.vault.auth.states_its_expiry:  # known even while Vault refuses the login
             self._credential_lookup_due = now + CREDENTIAL_FILE_INTERVAL
             with suppress(Cancelled):
                 self._credential_expiry = self._wiring.vault.credential_expiry()
@@ -427,7 +425,7 @@ class Loop:
 
     def _ask_leader_to_read_vault(self, step: CycleResult) -> None:
         """Ask a leader on this machine to read Vault now, instead of waiting for its next poll."""
-        if self._interval_is_auto and step.leader and not step.plan.finished:
+        if self._settings.poll_interval is None and step.leader and not step.plan.finished:
             labels = [source_label(source) for source in step.world.vault.paths]
             query_vault_snapshot(self._desired.instance, labels, LEADER_REFRESH_TIMEOUT)
 
@@ -514,7 +512,7 @@ class Loop:
         """Listen to the swarm's events in the background."""
         cache = self._reconciler.swarm_cache
         listener = EventListener(
-            lambda: Swarm(self._docker), self._wakeup, self._should_event_wake_loop, cache
+            lambda: Swarm(self._settings.docker), self._wakeup, self._should_event_wake_loop, cache
         )
         return listener.listening()
 

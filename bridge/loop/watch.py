@@ -275,11 +275,11 @@ class Observer:
         """
         if plan.doubtful:
             # A path that was still unread is due anyway, and would be read twice.
-            already_read = (
+            already_read = [
                 source
                 for source in self._sources_of_secrets(plan.doubtful)
                 if self._view.result_for(source) != NOT_READ_YET
-            )
+            ]
             self._watcher.read_within(already_read, CONFIRMATION_DELAY)
             self._lookups_due = min(self._lookups_due, self._clock() + CONFIRMATION_DELAY)
         rolling = (

@@ -48,8 +48,7 @@ from bridge.servers.vault.documents import (
     mount_and_engine_type_of,
 )
 from bridge.servers.vault.session import data_of
-from bridge.sources.kv.expiry import warning_if_deletion_is_scheduled
-from bridge.sources.kv.metadata import parse_kv_metadata
+from bridge.sources.kv.metadata import parse_kv_metadata, warning_if_deletion_is_scheduled
 
 
 @dataclass(frozen=True, order=True, slots=True)

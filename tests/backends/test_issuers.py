@@ -12,7 +12,7 @@ from requests import HTTPError
 
 from bridge.model.text.times import timestamp
 from bridge.sources.checks import rounded_up_duration
-from bridge.sources.pki.checks import check_role_supports_request
+from bridge.sources.pki.kind import check_role_supports_request
 from bridge.sources.pki.source import PkiRole
 from tests.backends.issuers import below
 from tests.integration.pki_engine import (

@@ -161,7 +161,7 @@ def test_other_instances_count_until_they_are_retired(scene):
     )
     scene.desired = replace(scene.desired, instance="paris", secrets=(), trees=(tree,))
     scene.grant()
-    assert "db" in scene.vault.lists.list_paths(tree.folder).paths  # despite `allowed_parameters`
+    assert "db" in scene.vault.kv.list_paths(tree.folder).paths  # despite `allowed_parameters`
     scene.cycle(world_of({tree.folder: PathList(())}), writer=scene.new_writer())
     assert (scene.code(), scene.code("default")) == (4, 0)  # its tree has yet to list the path
     scene.delete("bridge-status/paris/bridge")

@@ -56,7 +56,7 @@ def test_a_pagination_limit_hides_no_name(vault: VaultServer, tmp_path: Path, li
     (tmp_path / "token").write_text(vault.make_token(mount))
     settings = VaultSettings(address=vault.address, auth=TokenFile(str(tmp_path / "token")))
     with closing(Vault(settings)) as client:
-        assert client.lists.list_paths(KvPrefix("", mount, "apps")).paths == paths
+        assert client.kv.list_paths(KvPrefix("", mount, "apps")).paths == paths
         # `wait` finds the instances in this way, and must overlook none.
         documents = KvDocumentStore(client.session, mount)
         assert documents.names("apps/c/") == ["w", "x", "y", "z"]
@@ -84,18 +84,18 @@ def test_all_folders_are_listed_by_one_request_or_one_by_one(
         client = Vault(
             VaultSettings(address=vault.address, auth=TokenFile(str(tmp_path / "token")))
         )
-        listings.append(client.lists.list_paths(apps))
+        listings.append(client.kv.list_paths(apps))
         for prefix, reason in (
             (KvPrefix("", mount, "nowhere"), Reason.PERMISSION_DENIED),
             (KvPrefix("", mount, "apps/none"), Reason.PATH_MISSING),
         ):
             with pytest.raises(VaultRefused) as refused:
-                client.lists.list_paths(prefix)
+                client.kv.list_paths(prefix)
             assert refused.value.reason == reason
         client.close()
     (tmp_path / "token").write_text(vault.token)
     root = Vault(VaultSettings(address=vault.address, auth=TokenFile(str(tmp_path / "token"))))
-    whole = root.lists.list_paths(KvPrefix("", mount, ""))
+    whole = root.kv.list_paths(KvPrefix("", mount, ""))
     root.close()
     vault.unmount(mount)
     assert listings == [PathList(paths, (), 4), PathList(("a", "d/e"), ("b/",), 3)]

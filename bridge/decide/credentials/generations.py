@@ -16,10 +16,10 @@ from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.due import RotationSchedule, rotation_schedule_of
-from bridge.decide.credentials.lifetimes import INVALID_STAGES, generation_ids_presumed_expired
-from bridge.decide.credentials.losses import (
+from bridge.decide.credentials.issue import (
     report_repeated_credential_loss,
 )
+from bridge.decide.credentials.lifetimes import INVALID_STAGES, generation_ids_presumed_expired
 from bridge.decide.credentials.renew import plan_renewals_and_revocations
 from bridge.decide.credentials.replacing import (
     with_lost_credentials_replaced_together,

@@ -15,6 +15,19 @@ is no third role, which matters in four cases:
 - Services are split between A and B. No role is idle. If each generation has failed on a different
   service, even ``rollback`` may be unable to bring all services to one of them. No successor can
   follow B once a service has baked on it, so a service that failed on both tries B again.
+
+The labels also count *lost* credentials, which somebody else has invalidated.
+Each replacement restarts services, so repeated losses lengthen the pause between two of them. The
+pause stays short, because those services have no working credential meanwhile (I17).
+
+Somebody may be revoking credentials on purpose, but a hard limit would leave a service locked out.
+From the third loss within an hour, the pause is 30, 60, 120 and then always 180 s.
+
+After the replacement, ``LeaseUnstable`` stays as a notice. Otherwise losses that cause no pause
+would never be reported.
+
+The pause ends early if somebody requests a rotation, or if another lost credential of the service
+is replaced. A request also ends the backoff after Vault has refused to issue a credential.
 """
 
 from __future__ import annotations
@@ -30,11 +43,20 @@ from bridge.decide.credentials.stage import (
     GenerationStage,
     did_missing_credential_expire,
     expires_soon,
+    why_credential_was_lost,
 )
 from bridge.decide.credentials.usable import has_generation_failed, is_suspect
+from bridge.decide.decision import EMPTY_DECISION, Decision
 from bridge.decide.versions.docker_names import taken_name_of_version
 from bridge.decide.versions.target import SecretTarget
+from bridge.model.advice.step import (
+    Command,
+    Step,
+)
+from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.backoff import backoff_delay
 from bridge.model.cycle.actions import MintGeneration
+from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Leased, user_location_label
 from bridge.model.stored.requests import RequestCommand, requested_by_label
@@ -48,41 +70,6 @@ from bridge.model.versions.documents import (
     Unreadable,
 )
 from bridge.model.versions.labels import CRASHES, REQUESTS_AFTER, SHAPE, TRIES, VANISHED
-
-LOSS_COUNT_WINDOW = 3600.0
-"""Seconds for which a lost credential counts towards ``MAX_LOSSES_WITHOUT_PAUSE``."""
-
-
-def recent_credential_loss_times(version: SecretVersion, context: Context) -> list[str]:
-    """Return the times at which a secret recently lost a credential, as ``version`` records them.
-
-    A new version gets these times in a label. Only those within the last ``LOSS_COUNT_WINDOW``
-    seconds are returned.
-    """
-    times = version.leased.vanished if version.leased else ()
-    event_time = context.memory.event_time
-    after = context.now - LOSS_COUNT_WINDOW
-    return [at for at in times if event_time(version.id, parse_seconds(at), context.now) > after]
-
-
-def is_credential_loss_unrecorded(
-    generation: Generation, newest: SecretVersion, context: Context
-) -> bool:
-    """Return whether a credential was lost before its expiry, and that loss is not yet recorded.
-
-    Losses are recorded in a label on the newest version. A credential that merely reached its
-    expiry does not count as a loss.
-    """
-    if generation.stage != GenerationStage.VANISHED:
-        return False
-    if did_missing_credential_expire(generation.stored, context):
-        return False  # nobody revoked a lease that merely expired, as in an outage of Vault
-    if generation.max_expiry is not None and generation.max_expiry <= context.now:
-        return False  # nor a static password that Vault rotated at the end of its period
-    # A replacement that failed has counted the loss already.
-    losses_then = generation.stored.leased.vanished if generation.stored.leased else ()
-    losses_now = newest.leased.vanished if newest.leased else ()
-    return set(losses_now) <= set(losses_then)
 
 
 def action_to_issue_credential(
@@ -287,3 +274,100 @@ def _labels_counting_past_failures(
     if vanished_at:
         labels[VANISHED] = ",".join(vanished_at)
     return labels
+
+
+# --- lost credentials -----------------------------------------------------------------------------
+
+LOSS_COUNT_WINDOW = 3600.0
+"""Seconds for which a lost credential counts towards ``MAX_LOSSES_WITHOUT_PAUSE``."""
+
+
+def recent_credential_loss_times(version: SecretVersion, context: Context) -> list[str]:
+    """Return the times at which a secret recently lost a credential, as ``version`` records them.
+
+    A new version gets these times in a label. Only those within the last ``LOSS_COUNT_WINDOW``
+    seconds are returned.
+    """
+    times = version.leased.vanished if version.leased else ()
+    event_time = context.memory.event_time
+    after = context.now - LOSS_COUNT_WINDOW
+    return [at for at in times if event_time(version.id, parse_seconds(at), context.now) > after]
+
+
+def is_credential_loss_unrecorded(
+    generation: Generation, newest: SecretVersion, context: Context
+) -> bool:
+    """Return whether a credential was lost before its expiry, and that loss is not yet recorded.
+
+    Losses are recorded in a label on the newest version. A credential that merely reached its
+    expiry does not count as a loss.
+    """
+    if generation.stage != GenerationStage.VANISHED:
+        return False
+    if did_missing_credential_expire(generation.stored, context):
+        return False  # nobody revoked a lease that merely expired, as in an outage of Vault
+    if generation.max_expiry is not None and generation.max_expiry <= context.now:
+        return False  # nor a static password that Vault rotated at the end of its period
+    # A replacement that failed has counted the loss already.
+    losses_then = generation.stored.leased.vanished if generation.stored.leased else ()
+    losses_now = newest.leased.vanished if newest.leased else ()
+    return set(losses_now) <= set(losses_then)
+
+
+MAX_LOSSES_WITHOUT_PAUSE = 2
+"""The most lost credentials within ``LOSS_COUNT_WINDOW`` that are replaced without a pause."""
+
+FIRST_REPLACEMENT_PAUSE = 30.0
+MAX_REPLACEMENT_PAUSE = 180.0
+"""The first and the longest pause between two replacements, in seconds; each loss doubles it."""
+
+
+def hold_after_repeated_credential_loss(
+    lost: Generation, newest: SecretVersion, context: Context
+) -> Hold | None:
+    """Return a hold that delays the next credential if several were lost recently; else None."""
+    earlier = recent_credential_loss_times(newest, context)
+    if len(earlier) < MAX_LOSSES_WITHOUT_PAUSE or not is_credential_loss_unrecorded(
+        lost, newest, context
+    ):
+        return None
+    losses = len(earlier) + 1
+    replaced_at = context.memory.event_time(newest.id, parse_seconds(earlier[-1]), context.now)
+    until = replaced_at + backoff_delay(
+        losses - MAX_LOSSES_WITHOUT_PAUSE, FIRST_REPLACEMENT_PAUSE, MAX_REPLACEMENT_PAUSE
+    )
+    if until <= context.now:
+        return None
+    message = (
+        f"{why_credential_was_lost(lost)}; {_lost_credentials_message(losses)} The "
+        "next credential is issued at"
+        f" {timestamp(until)}"
+    )
+    reason = Reason.LEASE_UNSTABLE
+    steps = (*USUAL_STEPS[reason], Step("request the next one at once", Command("rotate")))
+    return Hold(secret=newest.secret, reason=reason, message=message, until=until, steps=steps)
+
+
+def report_repeated_credential_loss(
+    generations: Sequence[Generation], context: Context
+) -> Decision:
+    """Return a notice for three or more recent losses, and the times when they stop counting.
+
+    Without the notice, losses that come minutes apart would never be reported: each of those
+    credentials is replaced at once, without a hold.
+    """
+    newest = generations[0].stored
+    losses = recent_credential_loss_times(newest, context)
+    if len(losses) < MAX_LOSSES_WITHOUT_PAUSE:
+        return EMPTY_DECISION  # too few to delay the next replacement
+    times = (context.memory.event_time(newest.id, parse_seconds(at), context.now) for at in losses)
+    wake = tuple(lost_at + LOSS_COUNT_WINDOW for lost_at in times)
+    if len(losses) == MAX_LOSSES_WITHOUT_PAUSE:
+        return Decision(wake=wake)
+    message = _lost_credentials_message(len(losses))
+    notice = Hold(secret=newest.secret, reason=Reason.LEASE_UNSTABLE, message=message)
+    return Decision(notices=(notice,), wake=wake)
+
+
+def _lost_credentials_message(losses: int) -> str:
+    return f"{losses} credentials were lost within an hour: is somebody revoking them?"

@@ -16,7 +16,6 @@ from math import inf
 from typing import Literal
 
 from bridge.decide.context import Context
-from bridge.decide.credentials import losses
 from bridge.decide.credentials.crashes import crashes_persist_after_reissue, is_stalled_by_crashes
 from bridge.decide.credentials.due import (
     RotationSchedule,
@@ -25,7 +24,9 @@ from bridge.decide.credentials.due import (
     rotation_schedule_of,
 )
 from bridge.decide.credentials.issue import (
+    MAX_REPLACEMENT_PAUSE,
     action_to_issue_credential,
+    hold_after_repeated_credential_loss,
     is_usable_and_not_expiring_soon,
 )
 from bridge.decide.credentials.stage import (
@@ -534,7 +535,7 @@ def _time_to_issue_after_failure(
         times.append(failed_at + timeout)  # services have nothing to roll back to
     if _is_any_credential_retired_or_lost(in_use):
         # All secrets try at the same moments: a service that lost two needs both in one update.
-        period = min(timeout, losses.MAX_REPLACEMENT_PAUSE)
+        period = min(timeout, MAX_REPLACEMENT_PAUSE)
         times.append(failed_at + period - failed_at % period)
     return min(times, default=inf)
 
@@ -624,7 +625,7 @@ def _decide_when_to_replace_lost_credential(
     why = why_credential_was_lost(lost)
     if target.secret.source.is_renewed_by_vault:
         return Reason.ROTATION_DUE, why  # Vault rotates a single static role by design
-    pause = losses.hold_after_repeated_credential_loss(lost, newest, context)
+    pause = hold_after_repeated_credential_loss(lost, newest, context)
     if pause and not pending_rotate_on_request(target, newest, context.vault):
         return pause
     return Reason.LEASE_VANISHED, why

@@ -356,16 +356,6 @@ def read_pauses(labels: Mapping[str, str], prefix: str = PAUSE) -> dict[str, Pau
     }
 
 
-def read_file_fields_requests(labels: Mapping[str, str]) -> dict[str, FileFieldsRequest]:
-    """Return, by secret name, the requests to apply a changed file name, owner or mode at once."""
-    return read_labels_with_prefix(labels, FIELDS, FileFieldsRequest.read)
-
-
-def read_approvals(labels: Mapping[str, str]) -> dict[str, Approval]:
-    """Return all approvals, by secret name."""
-    return read_labels_with_prefix(labels, APPROVED, Approval.read)
-
-
 @dataclass(frozen=True, slots=True)
 class RotationRequest:
     """A request to rotate a credential, made by writing to the Vault path ``lease.rotate_on``.

@@ -431,7 +431,7 @@ class CacheInvalidatingSwarm(SwarmWrapper):
         self._cache.invalidate(config=True)
         self._swarm.set_config_labels(config, labels)
 
-    def update_service(self, service_id: str, index: int, spec: Json) -> None:
+    def update_service(self, service_id: str, index: int, spec: dict[str, Any]) -> None:
         """Replace the spec of a service."""
         self._cache.invalidate(services=[service_id])
         self._swarm.update_service(service_id, index, spec)

@@ -24,9 +24,11 @@ from bridge.model.stored.copies import (
 from bridge.model.stored.docker_secret import SECRET, DockerSecret, intern_secret
 from bridge.model.stored.refusals import ContentVerdict, RefusedWrite
 from bridge.model.stored.requests import (
+    APPROVED,
+    FIELDS,
     RESUMED,
-    read_approvals,
-    read_file_fields_requests,
+    Approval,
+    FileFieldsRequest,
     read_operator_requests,
     read_pauses,
 )
@@ -374,9 +376,9 @@ def _view_fields_from_state_config(config: Json | None) -> dict[str, Any]:
         "operator_requests": read_operator_requests(state),
         "pauses": read_pauses(state),
         "resumed": read_pauses(state, RESUMED),
-        "approvals": read_approvals(state),
+        "approvals": read_labels_with_prefix(state, APPROVED, Approval.read),
         "refusals": read_labels_with_prefix(state, REFUSED_WRITE, RefusedWrite.read),
-        "fields": read_file_fields_requests(state),
+        "fields": read_labels_with_prefix(state, FIELDS, FileFieldsRequest.read),
         "copies": label_copies_in_state_config(state),
         "vault_requests": RequestLog.read(state.get(VAULT_REQUESTS)),
         "reads": read_labels_with_prefix(state, READ, VaultRead.read),

@@ -19,8 +19,6 @@ from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.observe.vault.schedule import (
     LONGEST_PERIOD,
     SHORTEST_PERIOD,
-    has_kv_sources,
-    is_polled_slower_when_idle,
     poll_period_per_path,
     request_count_including_listings,
     seconds_between_tree_listings,
@@ -80,8 +78,8 @@ class PollLoad:
         urgent = sum(source.is_renewed_by_vault for source in sources)
         extra = sum(len(s.roles) - 1 for s in sources if isinstance(s, StaticRoles))
         extra += sum(s.leased and s.invalidation != InvalidatedBy.ROTATION for s in sources)
-        roles = sum(not has_kv_sources(unit) for unit in units) - urgent
-        pairs = sum(not is_polled_slower_when_idle(unit) for unit in units) - urgent
+        roles = sum(source.leased for source in sources) - urgent
+        pairs = sum(source.invalidation == InvalidatedBy.ROTATION for source in sources) - urgent
         return cls(len(units), urgent, extra, lists, lookups, roles=roles, pairs=pairs)
 
 

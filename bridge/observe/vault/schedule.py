@@ -63,7 +63,9 @@ class VaultSchedule:
 
     def period_of(self, unit: ReadUnit) -> float:
         """Return the seconds between two requests for this unit, without errors."""
-        return max(self.period, self._at_rest) if is_polled_slower_when_idle(unit) else self.period
+        is_static_role = unit.sources[0].invalidation == InvalidatedBy.ROTATION
+        # Only its poll shows the rotation of a static role, so `at_rest` does not slow that.
+        return self.period if is_static_role else max(self.period, self._at_rest)
 
     @property
     def count(self) -> int:
@@ -225,16 +227,6 @@ class VaultSchedule:
     def _set_due_time(self, number: int, when: float) -> None:
         self._due[number] = when
         heapq.heappush(self._heap, (when, number))
-
-
-def has_kv_sources(unit: ReadUnit) -> bool:
-    """Return whether a unit is a KV path, a folder of them or a tree, as opposed to a role."""
-    return not unit.sources[0].leased
-
-
-def is_polled_slower_when_idle(unit: ReadUnit) -> bool:
-    """Return whether ``at_rest`` slows a unit. Only its poll shows a static role's rotation."""
-    return has_kv_sources(unit) or unit.sources[0].invalidation != InvalidatedBy.ROTATION
 
 
 def poll_period_per_path(interval: float | None, units: int, max_rps: float) -> float:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import random
 import threading
-from collections.abc import Callable, Collection, Generator, Iterable, Sequence
+from collections.abc import Callable, Collection, Generator, Sequence
 from dataclasses import replace
 from math import inf
 
@@ -240,24 +240,21 @@ class VaultWatcher:
         if self._answers.release(inf):
             self._wake()
 
-    def read_within(self, sources: Iterable[Source], seconds: float) -> None:
+    def read_within(self, sources: Collection[Source], seconds: float) -> None:
         """Read these sources within ``seconds``, and wake the loop with the answers."""
-        wanted = list(sources)
         with self._changed:
-            self._answers.expect(wanted)
-            self._schedule.read_by(wanted, self._clock.boot() + seconds)
+            self._answers.expect(sources)
+            self._schedule.read_by(sources, self._clock.boot() + seconds)
             self._changed.notify_all()
 
-    def prioritize(self, sources: Iterable[Source]) -> None:
+    def prioritize(self, rolling: Collection[Source]) -> None:
         """Give these sources priority among the due ones, since they are being rolled out."""
-        rolling = list(sources)
         with self._changed:
             self._schedule.prioritize(rolling)
             self._recent.keep_recent_while_rolling_out(rolling, self._clock.boot())
 
-    def forget(self, sources: Iterable[Source]) -> None:
+    def forget(self, forgotten: Sequence[Source]) -> None:
         """Drop the answers for some paths, and read them at once."""
-        forgotten = list(sources)
         with self._changed:
             now = self._forget_answers(forgotten)
             self._answers.expect(forgotten)

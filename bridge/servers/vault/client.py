@@ -16,7 +16,7 @@ from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.servers.vault.answers import HttpError, Json
 from bridge.servers.vault.http import Http, RateLimit
-from bridge.servers.vault.kv import FolderMetadataLister, KvClient, PathLister
+from bridge.servers.vault.kv import FolderMetadataLister, KvClient
 from bridge.servers.vault.leases import Leases
 from bridge.servers.vault.login import Login, login_path
 from bridge.servers.vault.login_end import (
@@ -48,7 +48,6 @@ class Vault:
         session: Raw requests with this session's token.
         kv: Requests for KV v2 paths.
         folders: Requests for many KV v2 paths at once.
-        lists: Requests for all KV v2 paths below a prefix.
         leases: Requests for dynamic roles and their leases.
         statics: Requests for static roles of the database engine.
     """
@@ -69,7 +68,6 @@ class Vault:
         self.session = Session(self._http, self._login, settings.namespace)
         self.kv = KvClient(self.session)
         self.folders = FolderMetadataLister(self.session)
-        self.lists = PathLister(self.session, self.kv)
         self.leases = Leases(self.session, settings.custody, login_path(settings.auth))
         self.statics = StaticRoleClient(self.session)
         self.transit = Transit(self.session)

@@ -45,6 +45,7 @@ class KvClient:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._versioned_until: dict[str, float] = {}
+        self._scan_failed_at_login: dict[Prefix, int] = {}
 
     def metadata(self, path: Source, *, with_retries: bool = True) -> Json:
         """Read the metadata document of a KV v2 path: its versions, no values.
@@ -101,7 +102,64 @@ class KvClient:
             return None
         return subkeys if isinstance(subkeys, dict) else None
 
+    def list_paths(self, prefix: Prefix, *, with_retries: bool = True) -> PathList:
+        """Return the paths below a prefix.
+
+        A folder that the bridge's token may not list is skipped, and reported in ``denied``.
+        OpenBao lists all folders with one request if the policy has ``scan``. If the token lacks
+        that right, it is not tried again with the same login.
+
+        Args:
+            with_retries: Whether to retry after transient errors.
+
+        Raises:
+            VaultUnreachable: Vault gives no usable answer for one of the folders.
+            LoginRefused: Vault does not accept the bridge's credential.
+            VaultRefused: The prefix itself cannot be listed, or there is nothing below it.
+        """
+        root = f"{prefix.mount}/metadata/{prefix.vault_path}"
+        if self._scan_failed_at_login.get(prefix) != self._session.login.count:
+            try:
+                # A scan has no pages, so `pagination_limit` denies it.
+                scanned = _request_names_in_folder(
+                    self._session, root, f"scan=true&limit={NO_LIMIT}", with_retries
+                )
+            except (HttpError, NotVault):  # a gateway may block it; lists work too
+                self._scan_failed_at_login[prefix] = self._session.login.count
+            else:
+                if scanned:  # empty is ambiguous: no paths, or a server that ignores `scan`
+                    return PathList(tuple(sorted(scanned)))
+        paths: list[str] = []
+        denied: list[str] = []
+        folders, requests_sent = [""], 0
+        while folders:
+            folder = folders.pop()
+            try:
+                listing = list_folder(self._session, root + folder, retry=with_retries)
+            except HttpError as error:
+                requests_sent += 1
+                if not folder:
+                    raise self._error_for_failed_listing(error, prefix) from None
+                if error.forbidden:
+                    denied.append(folder)
+                elif error.errors or not error.not_found:  # else it was just emptied
+                    raise VaultUnreachable(f"Vault answered {error.text} for {folder}") from None
+                continue
+            requests_sent += listing.requests
+            names = listing.names
+            folders += (f"{folder}{name}" for name in names if name.endswith("/"))
+            paths += (f"{folder}{name}" for name in names if not name.endswith("/"))
+        return PathList(tuple(sorted(paths)), tuple(sorted(denied)), requests_sent)
+
     # --- answers ---------------------------------------------------------------------------------
+
+    def _error_for_failed_listing(self, error: HttpError, prefix: Prefix) -> VaultError:
+        api_path = f"{prefix.mount}/metadata/{prefix.vault_path}"
+        message = f"there is no path below {prefix} in Vault"
+        hint = "write one, or correct `mount` and `prefix`"
+        absent = VaultRefused(Reason.PATH_MISSING, message, hint=hint)
+        refused = error_for_response(error, prefix, f"{api_path}*", "list", absent=absent)
+        return self.error_if_not_kv2(prefix.below("")) or refused if refused is absent else refused
 
     def _error_for_failed_read(self, error: HttpError, path: Source, part: str) -> VaultError:
         """Return the error for an answer that is not a success.
@@ -315,76 +373,6 @@ def _why_folder_cannot_be_listed(error: HttpError) -> UnbatchedReason | None:
     # Some engines without this list answer 404 with a null `data` and a warning. An empty folder
     # gives a 404 with only an empty list of errors.
     return UnbatchedReason.NOT_OFFERED if "data" in error.body else None
-
-
-class PathLister:
-    """Lists paths folder by folder, or with one request if the server supports that.
-
-    OpenBao lists all folders below a prefix if the policy has ``scan``. If the token lacks that
-    right, it is not tried again with the same login.
-    """
-
-    def __init__(self, session: Session, kv: KvClient) -> None:
-        self._session = session
-        self._kv = kv
-        self._scan_failed_at_login: dict[Prefix, int] = {}
-
-    def list_paths(self, prefix: Prefix, *, with_retries: bool = True) -> PathList:
-        """Return the paths below a prefix.
-
-        A folder that the bridge's token may not list is skipped, and reported in ``denied``.
-
-        Args:
-            with_retries: Whether to retry after transient errors.
-
-        Raises:
-            VaultUnreachable: Vault gives no usable answer for one of the folders.
-            LoginRefused: Vault does not accept the bridge's credential.
-            VaultRefused: The prefix itself cannot be listed, or there is nothing below it.
-        """
-        root = f"{prefix.mount}/metadata/{prefix.vault_path}"
-        if self._scan_failed_at_login.get(prefix) != self._session.login.count:
-            try:
-                # A scan has no pages, so `pagination_limit` denies it.
-                scanned = _request_names_in_folder(
-                    self._session, root, f"scan=true&limit={NO_LIMIT}", with_retries
-                )
-            except (HttpError, NotVault):  # a gateway may block it; lists work too
-                self._scan_failed_at_login[prefix] = self._session.login.count
-            else:
-                if scanned:  # empty is ambiguous: no paths, or a server that ignores `scan`
-                    return PathList(tuple(sorted(scanned)))
-        paths: list[str] = []
-        denied: list[str] = []
-        folders, requests_sent = [""], 0
-        while folders:
-            folder = folders.pop()
-            try:
-                listing = list_folder(self._session, root + folder, retry=with_retries)
-            except HttpError as error:
-                requests_sent += 1
-                if not folder:
-                    raise self._error_for_failed_listing(error, prefix) from None
-                if error.forbidden:
-                    denied.append(folder)
-                elif error.errors or not error.not_found:  # else it was just emptied
-                    raise VaultUnreachable(f"Vault answered {error.text} for {folder}") from None
-                continue
-            requests_sent += listing.requests
-            names = listing.names
-            folders += (f"{folder}{name}" for name in names if name.endswith("/"))
-            paths += (f"{folder}{name}" for name in names if not name.endswith("/"))
-        return PathList(tuple(sorted(paths)), tuple(sorted(denied)), requests_sent)
-
-    def _error_for_failed_listing(self, error: HttpError, prefix: Prefix) -> VaultError:
-        api_path = f"{prefix.mount}/metadata/{prefix.vault_path}"
-        message = f"there is no path below {prefix} in Vault"
-        hint = "write one, or correct `mount` and `prefix`"
-        absent = VaultRefused(Reason.PATH_MISSING, message, hint=hint)
-        refused = error_for_response(error, prefix, f"{api_path}*", "list", absent=absent)
-        return (
-            self._kv.error_if_not_kv2(prefix.below("")) or refused if refused is absent else refused
-        )
 
 
 NO_LIMIT = 1_000_000

@@ -536,11 +536,6 @@ class Login:
             token = self._look_up_token(decode_and_strip(files[0]), sent)
         return self._start_using_token(token, files)
 
-    def _read_usable_credential_files(self) -> Files:
-        files = self._credential.read()
-        self._raise_if_login_must_wait(files)
-        return files
-
     def _start_using_token(self, token: _Token, files: Files) -> _Token:
         self._token_files, self._refused_files, self._refusal_times = files, None, ()
         self._next_try = token.sent + 1.0 if token.is_ttl_unknown else 0.0
@@ -654,7 +649,9 @@ class Login:
         self._last_denial = files, self._clock() + LOGIN_RETRY_SECONDS, error
         return error
 
-    def _raise_if_login_must_wait(self, files: Files) -> None:
+    def _read_usable_credential_files(self) -> Files:
+        """Read the files. Raises ``LoginRefused`` if a login with them must wait."""
+        files = self._credential.read()
         now = self._clock()
         if self._last_denial:
             denied_files, until, error = self._last_denial
@@ -676,3 +673,4 @@ class Login:
                 hint="nothing is tried for a while, because Vault locks roles out; a restart of"
                 " the bridge tries at once",
             )
+        return files

@@ -71,24 +71,20 @@ class Session:
         retry: bool = False,
         **options: Any,
     ) -> Any:
-        call = partial(self._request, method, api_path, body, **options)
+        send = partial(self.http.request, method, api_path, body, **options)
         request = f"{method} {api_path}"
         for attempt in range(READ_TRIES - 1 if retry else 0):
             try:
-                return self._call_with_token(call, request)
+                return self._call_with_token(send, request)
             except VaultUnreachable as error:
                 if error.hung or error.retry_after > MAX_RETRY_WAIT:
                     raise
                 backoff = random.uniform(0.0, 0.1 * 2**attempt)  # noqa: S311 - it is no secret
                 self.http.cancellation.sleep(max(error.retry_after, backoff))
-        return self._call_with_token(call, request)
+        return self._call_with_token(send, request)
 
-    def _request(
-        self, method: str, api_path: str, body: Json | None, *, token: str, **options: Any
-    ) -> Any:
+    def _request(self, send: Callable[..., Any], request: str, token: str) -> Any:
         """Send a request; after a lasting 403, repeat it if a new login has other policies."""
-        send = partial(self.http.request, method, api_path, body, **options)
-        request = f"{method} {api_path}"
         try:
             answer = send(token=token)
         except HttpError as error:
@@ -114,12 +110,12 @@ class Session:
         return self.http.cancellation.run(call)
 
     def _call_with_token(
-        self, call: Callable[..., Any], request: str, *, is_new_login: bool = False
+        self, send: Callable[..., Any], request: str, *, is_new_login: bool = False
     ) -> Any:
-        """Make a call; if the token turns out to be dead, repeat it once after a new login."""
+        """Send a request; if the token turns out to be dead, repeat it once after a new login."""
         token = self.token()
         try:
-            return call(token=token)
+            return self._request(send, request, token)
         except HttpError as error:
             is_invalid = partial(self.login.is_token_invalid, token, request)
             seems_dead = error.forbidden and self.run_cancellable(is_invalid)
@@ -129,7 +125,7 @@ class Session:
                 error.token_refused = error.forbidden and self.login.was_every_request_denied
                 raise
         self.login.forget(token)
-        return self._call_with_token(call, request, is_new_login=True)
+        return self._call_with_token(send, request, is_new_login=True)
 
 
 def data_of(answer: Any, key: str = "data") -> Json:

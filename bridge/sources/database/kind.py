@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from bridge.decide.credentials.renew import RENEW_AT_TTL_SHARE
-from bridge.errors import Exit, VaultError
+from bridge.errors import Exit
 from bridge.keys.base import Model
 from bridge.keys.values import Role, VaultPath
 from bridge.model.configuration.desired import Desired, DesiredSecret
@@ -31,12 +31,12 @@ from bridge.sources.checks import (
 )
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import config_keys_of
-from bridge.sources.lease_limits import (
+from bridge.sources.leasing import (
+    LeasingKind,
     custody_token_ttl_limits,
     max_ttl_of_role_mount,
     policy_rule_to_read_mount_ttls,
 )
-from bridge.sources.leasing import LeasingKind
 from bridge.sources.validation import ValidationErrors, credential_content_config_errors
 
 if TYPE_CHECKING:
@@ -87,12 +87,8 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         if not isinstance(document, RoleDocument):
             return
         yield from check_username_and_password(source, desired)
-        try:
-            definition = vault.leases.roles.definition(source)
-            limits = [max_ttl_of_role_mount(vault, source), *custody_token_ttl_limits(vault)]
-        except VaultError as error:
-            yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
-            return
+        definition = vault.leases.roles.definition(source)
+        limits = [max_ttl_of_role_mount(vault, source), *custody_token_ttl_limits(vault)]
 
         where = config_keys_of(source, desired) or str(source)
         role = document

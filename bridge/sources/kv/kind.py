@@ -17,8 +17,7 @@ from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Identity, Source
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import BatchResult, Kind, config_keys_of
-from bridge.sources.kv.expiry import warning_if_deletion_is_scheduled
-from bridge.sources.kv.metadata import parse_kv_metadata
+from bridge.sources.kv.metadata import parse_kv_metadata, warning_if_deletion_is_scheduled
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.validation import ValidationErrors, as_mapping, template_config_errors
 
@@ -202,9 +201,6 @@ def _check_permission_to_read_values(vault: Vault, source: KvPath, where: str) -
     except VaultRefused as error:
         yield Finding(Level.WARNING, where, str(error) + missing_rules_suffix(CAPABILITIES))
         return
-    except VaultError as error:
-        yield Finding(Level.ERROR, where, str(error), Exit.UNREACHABLE)
-        return
     if not rule.is_granted_by(capabilities):
         message = f"the bridge's token sees the versions of {source} and may not read them"
         yield Finding(Level.ERROR, where, message + missing_rules_suffix(rule), Exit.HELD)
@@ -234,7 +230,7 @@ class KvTree(Kind[KvPrefix, KvTreeSection]):
 
     def read_metadata(self, vault: Vault, source: KvPrefix, *, with_retries: bool) -> Document:
         """Return the names of the existing paths."""
-        return vault.lists.list_paths(source, with_retries=with_retries)
+        return vault.kv.list_paths(source, with_retries=with_retries)
 
     def rules(self, source: KvPrefix) -> tuple[Rule, ...]:
         """Return the rules to list the folder, and to watch and read the paths in it."""

@@ -1,4 +1,4 @@
-"""Parses the metadata of a KV v2 path."""
+"""Parses the metadata of a KV v2 path, and warns if that schedules a deletion."""
 
 from __future__ import annotations
 
@@ -6,9 +6,11 @@ from collections.abc import Mapping
 from sys import intern
 from typing import Any
 
-from bridge.model.text.times import parse_nanoseconds
-from bridge.model.versions.documents import KvDocument, KvVersion
+from bridge import encode
+from bridge.model.text.times import parse_nanoseconds, timestamp
+from bridge.model.versions.documents import Document, KvDocument, KvVersion
 from bridge.model.versions.labels import PREFIX
+from bridge.model.versions.source import Source
 from bridge.sources.validation import as_mapping
 
 _NANO = 1_000_000_000
@@ -44,3 +46,29 @@ def _parse_created_by(version: Mapping[str, Any]) -> tuple[tuple[str, str], ...]
     """Return who wrote a version, if Vault reports it."""
     pairs = as_mapping(version.get("created_by")).items()
     return tuple(sorted((str(key), text) for key, text in pairs if isinstance(text, str) and text))
+
+
+def warning_if_deletion_is_scheduled(source: Source, document: Document, now: float) -> str | None:
+    """Return the warning for a path's current version; None if Vault will not delete it."""
+    if not isinstance(document, KvDocument):
+        return None
+    version = document.versions.get(document.current)
+    if version is None or version.deletion_time is None or version.deletion_time <= now:
+        return None
+    namespace = [f"-namespace={source.namespace}"] if source.namespace else []
+    # The time stays on the version when the setting goes. Only `undelete` clears it.
+    undelete = encode.shell(
+        "vault",
+        "kv",
+        "undelete",
+        *namespace,
+        f"-versions={document.current}",
+        f"{source.mount}/{source.vault_path}",
+    )
+    return (
+        f"Vault deletes version {document.current} of {source} at"
+        f" {timestamp(version.deletion_time)}, because of `delete_version_after`. From then on, the"
+        " bridge gives it to no further service. Unless you rotate sooner, set"
+        f" `delete_version_after=0s` at {source.mount}/config and in the path's metadata, and then"
+        f" run `{undelete}`"
+    )

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 from pydantic import AfterValidator, BeforeValidator, Field
 
 from bridge.decide.credentials.split import holds_for_fields_split_across_secrets
-from bridge.errors import Exit, LeaseNotRevoked, VaultError, VaultRefused
+from bridge.errors import Exit, LeaseNotRevoked, VaultRefused
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Duration, VaultPath
 from bridge.model.configuration.desired import Desired
@@ -26,9 +26,8 @@ from bridge.sources.database.kind import (
     finding_for_revocation_that_keeps_users,
 )
 from bridge.sources.kind import NewCredential, config_keys_of
-from bridge.sources.lease_limits import policy_rule_to_read_mount_ttls
 from bridge.sources.leased.source import LeasedPath, digest_of_request_parameters
-from bridge.sources.leasing import LeasingKind
+from bridge.sources.leasing import LeasingKind, policy_rule_to_read_mount_ttls
 from bridge.sources.validation import (
     ValidationErrors,
     as_mapping,
@@ -157,9 +156,6 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
             methods = vault.leases.roles.issuing_http_methods(source)
         except VaultRefused as error:
             yield Finding(Level.ERROR, where, f"{error.reason}: {error}", Exit.HELD)
-            return
-        except VaultError as error:
-            yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
             return
         if methods and source.method not in methods:
             message = f"{source} takes no {source.method}: set `method: {min(methods)}`"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from ipaddress import ip_address
 from math import ceil
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
@@ -10,30 +11,24 @@ from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field
 
-from bridge.errors import Exit, VaultError, VaultRefused
+from bridge.errors import ContentRefused, Exit, VaultRefused
 from bridge.keys.base import Model, Text
 from bridge.keys.values import Interval, Role, VaultPath
 from bridge.model.configuration.desired import Content, Desired
+from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.leased import Leased
+from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document, IssuerDocument
 from bridge.model.versions.source import Source
-from bridge.sources.checks import check_capabilities
+from bridge.sources.checks import MIN_OUTAGE_TOLERANCE, check_capabilities, rounded_up_duration
 from bridge.sources.kind import InUse, Kind, PreparedCredential, config_keys_of
-from bridge.sources.lease_limits import policy_rule_to_read_mount_ttls
-from bridge.sources.pki import requests
-from bridge.sources.pki.checks import (
-    certificate_lifetime,
-    check_certificate_lifetime,
-    check_keystore_passwords,
-    check_new_certificate_would_be_valid,
-    check_private_key_has_certificate,
-    check_role_supports_request,
-)
-from bridge.sources.pki.source import FIELDS, PARAMETERS, PkiRole
+from bridge.sources.leasing import policy_rule_to_read_mount_ttls
+from bridge.sources.pki import names, requests
+from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, FIELDS, PARAMETERS, PkiRole
 from bridge.sources.validation import (
     ValidationErrors,
     as_mapping,
@@ -145,10 +140,10 @@ class Pki(Kind[PkiRole, PkiSection]):
         """Try the templates on a made-up certificate, whose chain is as long as the role's."""
         if all(rules.template is None for rules in content.by_file.values()):
             return None
-        from bridge.sources.pki import templates  # noqa: PLC0415 - it imports cryptography
+        from bridge.sources.pki import issuing  # noqa: PLC0415 - it imports cryptography
 
         issuer = requests.read_signing_issuer(vault, source)
-        return templates.fault_with_sample_certificate(content, issuer.chain_length)
+        return issuing.fault_with_sample_certificate(content, issuer.chain_length)
 
     def is_revoked(self, vault: Vault, source: PkiRole, leased: Leased) -> bool:
         """Look up a certificate, which needs no rule. An unstored one is not revoked."""
@@ -201,18 +196,135 @@ class Pki(Kind[PkiRole, PkiSection]):
         yield from check_capabilities(vault, where, needed)
         yield from check_private_key_has_certificate(source, desired)
         yield from check_keystore_passwords(source, desired)
-        try:
-            role = requests.read_pki_role(vault, source)
-            limits = requests.effective_certificate_ttls(vault, source, role)
-            is_known = requests.is_certificate_lifetime_known(vault, source, role)
-            vault_ahead = requests.vault_clock_ahead_by(vault)
-        except VaultError as error:
-            yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
-            return
+        role = requests.read_pki_role(vault, source)
+        lifetime, is_known = requests.certificate_lifetime(vault, source, role)
+        vault_ahead = requests.vault_clock_ahead_by(vault)
         yield from check_role_supports_request(source, role, where)
-        yield from check_new_certificate_would_be_valid(
-            role, certificate_lifetime(source, limits), vault_ahead, where, now
-        )
+        yield from check_new_certificate_would_be_valid(role, lifetime, vault_ahead, where, now)
         yield from check_certificate_lifetime(
-            source, limits, document, desired, now, is_known=is_known
+            source, lifetime, document, desired, now, is_known=is_known
         )
+
+
+# --- checks of a request against the role, the issuer and the clocks ------------------------------
+
+
+def check_role_supports_request(
+    source: PkiRole, role: Mapping[str, Any], where: str
+) -> Iterator[Finding]:
+    """Report configured names and options that the role does not support."""
+    messages = list(dict.fromkeys(names.messages_for_refused_names(source, role)))
+    if source.revoke and role.get("no_store"):
+        message = f"Vault cannot revoke what {source} does not store: set `no_store=false` on it"
+        messages.append(message)
+    if role.get("key_type") == "any":
+        messages.append(f"{source} makes no keys: set its `key_type` to `rsa`, `ec` or `ed25519`")
+    yield from (Finding(Level.ERROR, where, message, Exit.HELD) for message in messages)
+    if names.allowed_names_depend_on_requester(role):
+        message = f"{source} allows names by who asks: only a certificate shows whether these fit"
+        yield Finding(Level.NOTE, where, message)
+
+
+def check_new_certificate_would_be_valid(
+    role: Mapping[str, Any], lifetime: float, vault_ahead: float, where: str, now: float
+) -> Iterator[Finding]:
+    """Report settings and clock skew that make a new certificate invalid, or Vault refuse it."""
+    messages = []
+    if (
+        vault_ahead > (role.get("not_before_duration") or DEFAULT_BACKDATE_SECONDS)
+        or -vault_ahead >= lifetime
+    ):
+        messages.append(
+            f"no new certificate is valid now, since {requests.clock_skew_message(vault_ahead)}"
+        )
+    if parse_seconds(role.get("not_before") or "") > now:
+        messages.append(f'no certificate is valid before {role["not_before"]}: set `not_before=""`')
+    if 0 < parse_seconds(role.get("not_after_bound") or "") < now + lifetime:
+        messages.append(
+            f"the role allows no certificate beyond {role['not_after_bound']}: raise its"
+            " `not_after_bound`, or lower `ttl`"
+        )
+    yield from (Finding(Level.ERROR, where, message, Exit.HELD) for message in messages)
+
+
+def check_keystore_passwords(source: PkiRole, desired: Desired) -> Iterator[Finding]:
+    """Report the keystores whose password cannot be used."""
+    from bridge.sources.pki import issuing  # noqa: PLC0415 - it imports cryptography
+
+    for secret in (secret for secret in desired.secrets if secret.source == source):
+        try:
+            issuing.read_keystore_passwords(secret.content)
+        except VaultRefused as error:
+            yield Finding(Level.ERROR, f"secrets.{secret.name}", str(error), Exit.HELD)
+
+
+def check_private_key_has_certificate(source: PkiRole, desired: Desired) -> Iterator[Finding]:
+    """Report a secret with a private key but no certificate; each secret gets its own pair."""
+    for secret in (secret for secret in desired.secrets if secret.source == source):
+        with suppress(ContentRefused):  # reported with the configuration
+            baseline, other_key, other_certificate = (
+                _render_with_one_field_changed(secret.content, changed)
+                for changed in ("", "private_key", "certificate")
+            )
+            if other_key != baseline == other_certificate:
+                message = (
+                    "it has `private_key` without `certificate`, and each secret gets another key:"
+                    " put both into its `files`, or into one template"
+                )
+                yield Finding(Level.ERROR, f"secrets.{secret.name}", message, Exit.HELD)
+
+
+def _render_with_one_field_changed(content: Content, changed: str) -> list[bytes]:
+    fields = {name: "other" if name == changed else "same" for name in FIELDS}
+    return [file.reveal() for file in render_files(fields, content).values()]
+
+
+def check_certificate_lifetime(
+    source: PkiRole,
+    lifetime: float,
+    issuer: IssuerDocument,
+    desired: Desired,
+    now: float,
+    *,
+    is_known: bool = True,
+) -> Iterator[Finding]:
+    """Report whether the time from a renewal to the expiry outlasts two rolls and an outage."""
+    needed = 2 * desired.rollout.timeout + MIN_OUTAGE_TOLERANCE
+    for secret in (secret for secret in desired.secrets if secret.source == source):
+        where, remaining = f"secrets.{secret.name}", secret.lease.rotate_before * lifetime
+        if source.ttl > lifetime:
+            message = (
+                f"the role or its mount cuts `ttl` to {rounded_up_duration(lifetime)}: "
+                "raise its `max_ttl`"
+            )
+            yield Finding(Level.WARNING, where, message)
+        if problem := source.why_no_certificate(issuer, now):
+            yield Finding(Level.ERROR, where, problem, Exit.HELD)
+        elif not is_known and remaining >= needed:
+            message = (
+                f"how long certificates of {source} last is not known, since the bridge may not"
+                f" read the server's TTLs: {requests.REWRITE_POLICY_HINT}"
+            )
+            yield Finding(Level.NOTE, where, message)
+        elif remaining < needed:
+            message = (
+                f"a certificate is renewed when {rounded_up_duration(remaining)} of "
+                f"{rounded_up_duration(lifetime)} are left,"
+                f" and two rolls and an outage take {rounded_up_duration(needed)}:"
+                " raise `ttl`, or `lease.rotate_before`"
+            )
+            yield Finding(Level.ERROR, where, message, Exit.HELD)
+        elif issuer.expires < now + lifetime:
+            message = (
+                f"the issuer {issuer.name} expires at {timestamp(issuer.expires)}, before a"
+                f" certificate of {rounded_up_duration(lifetime)} would: "
+                f"{source.replace_issuer_remedy}, or lower `ttl`"
+            )
+            if issuer.truncates and issuer.expires > now + needed:
+                yield Finding(Level.WARNING, where, message)  # Vault issues a shorter one
+            else:
+                yield Finding(Level.ERROR, where, message, Exit.HELD)
+        else:
+            yield Finding(
+                Level.OK, where, f"certificates of {source} last {rounded_up_duration(lifetime)}"
+            )

@@ -13,7 +13,8 @@ from bridge.model.content.ca_chain import CaChain
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import certificate_labels
 from bridge.model.text.times import exact_timestamp, parse_seconds
-from bridge.model.versions.documents import IssuerDocument, RoleDocument
+from bridge.model.versions.documents import IssuerDocument
+from bridge.sources.checks import rounded_up_duration
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki.source import FIELDS, PkiRole
 
@@ -46,29 +47,21 @@ def read_pki_role(vault: Vault, source: PkiRole, *, with_retries: bool = True) -
     return role
 
 
-def effective_certificate_ttls(
+def certificate_lifetime(
     vault: Vault, source: PkiRole, role: Mapping[str, Any]
-) -> RoleDocument:
-    """Return the TTLs that apply. Unlike in other engines, the role's replace the mount's."""
+) -> tuple[float, bool]:
+    """Return a certificate's lifetime in seconds, unless its issuer expires earlier.
+
+    The second result is False if the lifetime rests on a guess about the server's TTLs.
+    """
     from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL  # noqa: PLC0415 - it imports hvac
 
-    limits = _ttls_set_on_role_or_mount(vault, source, role)
-    return RoleDocument(
-        limits.default_ttl or VAULT_DEFAULT_MAX_TTL, limits.max_ttl or VAULT_DEFAULT_MAX_TTL
-    )
-
-
-def is_certificate_lifetime_known(vault: Vault, source: PkiRole, role: Mapping[str, Any]) -> bool:
-    """Return whether ``effective_certificate_ttls`` rests on no guess about the server's TTLs."""
-    limits = _ttls_set_on_role_or_mount(vault, source, role)
-    return bool((source.ttl or limits.default_ttl) and limits.max_ttl)
-
-
-def _ttls_set_on_role_or_mount(
-    vault: Vault, source: PkiRole, role: Mapping[str, Any]
-) -> RoleDocument:
+    # Unlike in other engines, the role's TTLs replace the mount's.
     mount = vault.leases.roles.effective_ttls(source.mount, f"roles/{source.role}")
-    return RoleDocument(role.get("ttl") or mount.default_ttl, role.get("max_ttl") or mount.max_ttl)
+    ttl = source.ttl or role.get("ttl") or mount.default_ttl
+    max_ttl = role.get("max_ttl") or mount.max_ttl
+    lifetime = min(ttl or VAULT_DEFAULT_MAX_TTL, max_ttl or VAULT_DEFAULT_MAX_TTL)
+    return lifetime, bool(ttl and max_ttl)
 
 
 def read_signing_issuer(
@@ -135,3 +128,12 @@ def revoke(vault: Vault, source: PkiRole, serial: str) -> None:
     if not response.get("revocation_time"):  # Vault also answers with a success if it declines
         message = f"Vault has not revoked {serial}"
         raise VaultRefused(Reason.VAULT_REFUSED, message, hint="has it expired by Vault's clock?")
+
+
+def clock_skew_message(vault_ahead: float) -> str:
+    """Return how the clocks differ, with the remedy."""
+    direction = "ahead of" if vault_ahead > 0 else "behind"
+    return (
+        f"Vault's clock is {rounded_up_duration(abs(vault_ahead))} {direction} the bridge's: "
+        "set the wrong one"
+    )

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 from pydantic import Field
 
 from bridge.decide.credentials.shared_user import hold_for_static_roles_of_one_user
-from bridge.errors import Exit, VaultError, VaultUnreachable
+from bridge.errors import Exit, VaultUnreachable
 from bridge.keys.base import Model
 from bridge.keys.locations import strip_outer_slashes
 from bridge.keys.values import Role, VaultPath
@@ -168,11 +168,7 @@ def _check_rotation_closes_connections(
     vault: Vault, source: StaticRoles, where: str
 ) -> Iterator[Finding]:
     """Report roles of a pair whose rotation, which revokes a password, closes no connection."""
-    try:
-        roles = {role: vault.statics.definition(source, role) for role in source.roles}
-    except VaultError as error:
-        yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
-        return
+    roles = {role: vault.statics.definition(source, role) for role in source.roles}
     names = [
         n
         for n, role in roles.items()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
-
 from bridge.decide.commands.selection import SecretSelection
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
@@ -32,7 +30,7 @@ class Shop(Bench):
 
     def __init__(self, entry: DesiredSecret | None = None):
         super().__init__()
-        self.vault.lists = SimpleNamespace(list_paths=self._list)
+        self.vault.list_paths = self._list
         self.desired = Desired(
             instance="default",
             secrets=(entry,) if entry else (),

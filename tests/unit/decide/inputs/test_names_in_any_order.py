@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 
@@ -51,7 +50,7 @@ class Folder(Bench):
 
     def __init__(self, files, kept_versions=2):
         super().__init__()
-        self.vault.lists = SimpleNamespace(list_paths=self._list)
+        self.vault.list_paths = self._list
         content = tuple((file, Content(format=Format.RAW, field=file)) for file in files)
         tls = DesiredSecret(
             name="shop_tls",

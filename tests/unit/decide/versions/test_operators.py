@@ -13,18 +13,18 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
 from bridge.model.stored.requests import (
+    FIELDS,
     FileFieldsRequest,
     OperatorRequest,
     Pause,
     RequestCommand,
     pause_label,
-    read_file_fields_requests,
     read_operator_requests,
     read_pauses,
 )
 from bridge.model.swarm.service import ServiceMode, UpdateState
 from bridge.model.versions.documents import KvDocument
-from bridge.model.versions.labels import OPERATOR_REQUEST
+from bridge.model.versions.labels import OPERATOR_REQUEST, read_labels_with_prefix
 from tests.support.builders import (
     NOW,
     desired_of,
@@ -355,7 +355,7 @@ def test_file_fields_that_swarm_rolled_back_are_not_tried_again() -> None:
     planned = fields(labels, **service)
     assert not [a for a in actions(planned) if isinstance(a, RollService)]
     (note,) = [a for a in actions(planned) if isinstance(a, NoteState)]
-    refused = read_file_fields_requests(note.put)["db"]
+    refused = read_labels_with_prefix(note.put, FIELDS, FileFieldsRequest.read)["db"]
     assert "task failed" in refused.refused
     after = fields(labels, {"fields": {"db": refused}}, **service)
     assert not [a for a in actions(after) if isinstance(a, RollService | NoteState)]
@@ -367,7 +367,7 @@ def test_file_fields_that_swarm_rolled_back_are_not_tried_again() -> None:
 
 def test_damaged_request_for_file_fields_is_ignored() -> None:
     labels = {"vault-bridge.fields.a": "{", "vault-bridge.fields.b": "[]"}
-    assert read_file_fields_requests(labels) == {}
+    assert read_labels_with_prefix(labels, FIELDS, FileFieldsRequest.read) == {}
 
 
 @pytest.mark.parametrize(

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Callable, Collection
+from contextlib import nullcontext
 from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
 
@@ -20,6 +23,7 @@ from bridge.observe.swarm.cache import (
     FULL_READ_INTERVAL,
     MAX_SECRETS_READ_BY_ID,
     MAX_SERVICES_READ_BY_ID,
+    CacheInvalidatingSwarm,
 )
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.swarm.watcher import SwarmWatcher
@@ -414,3 +418,24 @@ def test_a_quarter_of_a_large_swarm_is_read_in_batches(scene: _Scene) -> None:
     view = scene.read()
     assert scene.swarm.asked == 2 * ONE_SERVICE
     assert _same(view, scene.truth())
+
+
+_CHANGE_NOTHING = {
+    "autolock", "close", "config", "events", "holds", "image", "info", "nodes", "secret", "secrets",
+    "service", "services", "tasks", "version",
+}  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    "name", [name for name in vars(Swarm) if name[0] != "_" and name not in _CHANGE_NOTHING]
+)
+@pytest.mark.parametrize("error", [None, SwarmUnreachable("no answer")])
+def test_each_write_of_the_client_invalidates_the_cache(name, error):
+    """A new method of ``Swarm`` counts as a write until it is listed above."""
+    cache, client = Mock(), Mock(**{f"{name}.side_effect": error})
+    _, *parameters = inspect.signature(getattr(Swarm, name)).parameters
+
+    with pytest.raises(SwarmUnreachable) if error else nullcontext():
+        getattr(CacheInvalidatingSwarm(client, cache), name)(**dict.fromkeys(parameters, ""))
+
+    assert cache.invalidate.called or cache.invalidate_all.called

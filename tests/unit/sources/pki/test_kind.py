@@ -16,7 +16,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from bridge.errors import NotVault, VaultRefused
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds
-from bridge.sources.pki import chain, keystore, requests
+from bridge.sources.pki import chain, issuing, requests
+from bridge.sources.pki.kind import Pki
 from tests.unit.decide.credentials.certificate_scenes import KEEPS, REVOKES
 
 
@@ -40,7 +41,7 @@ def test_a_revocation_that_vault_declines_with_a_success_is_a_failure() -> None:
 def test_a_refused_lookup_does_not_count_as_valid() -> None:
     vault = Mock(read=Mock(side_effect=VaultRefused(Reason.PERMISSION_DENIED, "no")))
     with pytest.raises(VaultRefused):
-        requests.is_revoked(vault, REVOKES, "01")
+        Pki().is_revoked(vault, REVOKES, Mock(serial="01"))
 
 
 @pytest.mark.parametrize(("source", "writes"), [(REVOKES, 2), (KEEPS, 1)])
@@ -87,7 +88,7 @@ def test_an_expired_root_is_ignored_if_it_was_reissued() -> None:
 @pytest.mark.parametrize("content", [b"a b", b"a b\r\n", "a b\n".encode("utf-8-sig"), b" a b \n\n"])
 def test_a_password_is_read_as_editors_save_it(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "p").write_bytes(content)
-    assert keystore.read_password(str(tmp_path / "p")).reveal() == b"a b"
+    assert issuing.read_password(str(tmp_path / "p")).reveal() == b"a b"
 
 
 @pytest.mark.parametrize(
@@ -96,5 +97,5 @@ def test_a_password_is_read_as_editors_save_it(tmp_path: Path, content: bytes) -
 def test_an_unusable_password_is_refused_and_not_shown(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "p").write_bytes(content)
     with pytest.raises(VaultRefused, match="password_file") as raised:
-        keystore.read_password(str(tmp_path / "p"))
+        issuing.read_password(str(tmp_path / "p"))
     assert "c4n4ry" not in str(raised.value)

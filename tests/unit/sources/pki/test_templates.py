@@ -6,7 +6,7 @@ from cryptography import x509
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.content.ca_chain import CaChain
 from bridge.model.content.template import render_template
-from bridge.sources.pki.templates import fault_with_sample_certificate
+from bridge.sources.pki.issuing import fault_with_sample_certificate
 from tests.support.pem import ISSUER, ROOT
 
 TEXT = (ISSUER.cert + ROOT.cert).strip()
