@@ -23,7 +23,7 @@ MIN_SOURCES_TO_LIST = 3
 """Minimum number of configured sources for which a folder is listed."""
 
 MAX_SOURCES_PER_UNIT = 400
-"""Maximum sources in one unit. This leaves room for other names in a ``folders.PAGE_SIZE``."""
+"""Maximum sources in one unit. This leaves room for other names in a ``kv.PAGE_SIZE``."""
 
 RETRY_LISTING_SECONDS = 3600.0
 """Seconds until an unlistable folder is retried. Each denied try lands in Vault's audit log."""

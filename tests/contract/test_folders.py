@@ -18,7 +18,7 @@ from bridge.model.reasons import Reason
 from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.versions.documents import Document, KvDocument, Unreadable
 from bridge.observe.vault.read import read_unit
-from bridge.servers.vault import Vault, folders
+from bridge.servers.vault import Vault, kv
 from bridge.sources.kv.kind import Kv
 from bridge.sources.kv.source import KvPath
 from bridge.sources.units import group_into_read_units
@@ -293,7 +293,7 @@ def test_unchanged_documents_are_not_parsed_again(real: RealFolders) -> None:
 def test_a_long_folder_is_listed_page_by_page(
     real: RealFolders, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(folders, "PAGE_SIZE", 4)
+    monkeypatch.setattr(kv, "PAGE_SIZE", 4)
     paths = [f"apps/{name}" for name in NAMES]
     real.write(*paths)
     unit = real.unit(*paths)
@@ -306,7 +306,7 @@ def test_a_long_folder_is_listed_page_by_page(
 
 def test_paging_skips_unwanted_names(real: RealFolders, monkeypatch: pytest.MonkeyPatch) -> None:
     """There are 60 unwanted names before, between and after the two wanted ranges."""
-    monkeypatch.setattr(folders, "PAGE_SIZE", 10)
+    monkeypatch.setattr(kv, "PAGE_SIZE", 10)
     wanted = [f"{first}{number:02d}" for first in "bd" for number in range(9)]
     real.write(*wanted, *(f"{first}{number:02d}" for first in "ace" for number in range(60)))
     assert set(real.read_unit(real.unit(*wanted))) == set(wanted)
@@ -390,7 +390,7 @@ def test_many_units_of_one_folder_join_without_a_gap(
     real: RealFolders, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("bridge.sources.units.MAX_SOURCES_PER_UNIT", 4)
-    monkeypatch.setattr(folders, "PAGE_SIZE", 5)
+    monkeypatch.setattr(kv, "PAGE_SIZE", 5)
     paths = [f"apps/{name}" for name in NAMES]
     real.write(*paths)
     units = group_into_read_units(KvPath("", real.mount, path) for path in paths)

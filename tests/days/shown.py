@@ -21,7 +21,7 @@ from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service_kinds import with_service_kinds
-from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
+from bridge.observe.swarm.cache import ViewWithVersionsAndKinds
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
 from bridge.report.vault_status.documents import Version

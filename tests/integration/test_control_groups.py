@@ -12,7 +12,7 @@ from bridge.model.configuration.settings import VaultSettings
 from bridge.servers.vault import Vault
 from bridge.servers.vault.admin import VaultAdminClient
 from bridge.servers.vault.answers import HttpError
-from bridge.servers.vault.control_groups import FIRST_PAUSE
+from bridge.servers.vault.http import FIRST_PAUSE
 
 _RULE = """\
 path "%s" {

@@ -31,7 +31,7 @@ A few rules look beyond a group:
 - many missing paths or leases; an adoption; an update of the bridge's own service; an object that
   is not understood: Everything is decided for as long as it lasts.
 
-The view by version (``observe/swarm/derived_view.py``) and the status in Vault are also recomputed
+The view by version (``observe/swarm/cache.py``) and the status in Vault are also recomputed
 group by group. If a service changes, the status of a secret that it shares with other services is
 recomputed, but not the status of those services' other secrets.
 """

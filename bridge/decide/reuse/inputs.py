@@ -111,13 +111,16 @@ def keys_of_changed_inputs(before: Context, after: Context) -> Iterator[Key]:
 
 def _keys_changed_in_swarm(before: SwarmView, after: SwarmView) -> Iterator[Key]:
     # The entries of the state config, by secret name.
-    yield from map(secret_key, changed_keys(before.verdicts, after.verdicts))
-    yield from map(secret_key, changed_keys(before.operator_requests, after.operator_requests))
-    yield from map(secret_key, changed_keys(before.pauses, after.pauses))
-    yield from map(secret_key, changed_keys(before.resumed, after.resumed))
-    yield from map(secret_key, changed_keys(before.approvals, after.approvals))
-    yield from map(secret_key, changed_keys(before.refusals, after.refusals))
-    yield from map(secret_key, changed_keys(before.fields, after.fields))
+    for former_entries, entries in (
+        (before.verdicts, after.verdicts),
+        (before.operator_requests, after.operator_requests),
+        (before.pauses, after.pauses),
+        (before.resumed, after.resumed),
+        (before.approvals, after.approvals),
+        (before.refusals, after.refusals),
+        (before.fields, after.fields),
+    ):
+        yield from map(secret_key, changed_keys(former_entries, entries))
 
     # Sets of ids. The id of a Docker secret or service is its key.
     for former_ids, ids in (

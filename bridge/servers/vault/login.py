@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from math import inf
 from urllib.parse import quote
 
 import requests
@@ -23,7 +24,6 @@ from bridge.model.configuration.auth import Auth
 from bridge.model.text.times import parse_nanoseconds
 from bridge.servers.vault.answers import REFUSED_TOKEN_HINT, HttpError, Json
 from bridge.servers.vault.credential import Files, LoginCredential, decode_and_strip
-from bridge.servers.vault.denials import DeniedRequests
 from bridge.servers.vault.http import Http
 from bridge.servers.vault.login_end import LoginEnd, ReplacementWatch, read_login_end
 from bridge.servers.vault.token_expiry import (
@@ -674,3 +674,43 @@ class Login:
                 " the bridge tries at once",
             )
         return files
+
+
+# --- when a request that Vault keeps denying is worth a new login ---------------------------------
+
+
+MIN_DENIAL_SECONDS = 5.0
+"""Seconds for which a request must have been denied; a standby may lag behind a policy."""
+
+MIN_SECONDS_BETWEEN_LOGINS = 15.0
+MAX_SECONDS_BETWEEN_LOGINS = 60.0
+"""Seconds between two such logins. The gap grows with the age of the denial."""
+
+_MAX_REQUESTS = 10_000
+
+
+class DeniedRequests:
+    """The requests that Vault answers with 403. Times are of any one clock.
+
+    A token keeps the list of policies that it was created with. So a right that a further policy on
+    the role grants reaches only a new token.
+    """
+
+    def __init__(self) -> None:
+        self._since: dict[str, float] = {}
+        self._last_login = -inf
+
+    def record(self, request: str, now: float) -> bool:
+        """Record a 403; return whether a new login is due, which then counts as made."""
+        if len(self._since) > _MAX_REQUESTS:
+            self._since.clear()
+        age = now - self._since.setdefault(request, now)
+        gap = min(max(age / 2, MIN_SECONDS_BETWEEN_LOGINS), MAX_SECONDS_BETWEEN_LOGINS)
+        if age < MIN_DENIAL_SECONDS or now < self._last_login + gap:
+            return False
+        self._last_login = now
+        return True
+
+    def forget(self, request: str) -> None:
+        """Record that a request is not denied."""
+        self._since.pop(request, None)

@@ -23,8 +23,7 @@ from bridge.model.swarm.by_version import with_version_ids
 from bridge.model.swarm.links import LinkedObjects
 from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.swarm.view import SwarmView, group_by_key
-from bridge.observe.swarm.cache import FULL_READ_INTERVAL
-from bridge.observe.swarm.derived_view import ViewWithVersionsAndKinds
+from bridge.observe.swarm.cache import FULL_READ_INTERVAL, ViewWithVersionsAndKinds
 
 Fail = Callable[[Exception], None]
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bridge.servers.vault.denials import DeniedRequests
+from bridge.servers.vault.login import DeniedRequests
 
 
 def test_many_denied_paths_share_one_rate() -> None:
