@@ -15,10 +15,10 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import Gone
-from bridge.model.stored.requests import Approval, read_approvals
+from bridge.model.stored.requests import APPROVED, Approval
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.labels import ROLL
+from bridge.model.versions.labels import ROLL, read_labels_with_prefix
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -152,9 +152,11 @@ def test_approval_is_removed_once_its_version_is_good_or_superseded(
 
 
 def test_a_damaged_approval_approves_nothing() -> None:
-    assert read_approvals({"vault-bridge.approved.db": "{"}) == {}
+    assert read_labels_with_prefix({"vault-bridge.approved.db": "{"}, APPROVED, Approval.read) == {}
     approval = Approval(version=2, created=created(2), at="t", why="why")
-    assert read_approvals({"vault-bridge.approved.db": approval.write()}) == {"db": approval}
+    assert read_labels_with_prefix(
+        {"vault-bridge.approved.db": approval.write()}, APPROVED, Approval.read
+    ) == {"db": approval}
 
 
 def test_approved_secret_is_rolled_while_another_is_held() -> None:
