@@ -162,6 +162,8 @@ class VaultUnreachable(VaultError):
         hung: Whether the request timed out.
         retry_after: Seconds that Vault asks clients to wait; 0 if it names none.
         status: HTTP status of the answer, such as 429 for a rate limit; 0 if there was none.
+        setting: The key below ``vault`` that may be wrong, such as "address"; None if the hint
+            names none. A command that takes it from elsewhere then gives its own advice.
     """
 
     def __init__(
@@ -173,12 +175,14 @@ class VaultUnreachable(VaultError):
         hung: bool = False,
         retry_after: float = 0.0,
         status: int = 0,
+        setting: str | None = None,
     ) -> None:
         super().__init__(message, hint=hint)
         self.everywhere = everywhere
         self.hung = hung
         self.retry_after = retry_after
         self.status = status
+        self.setting = setting
 
 
 class NotVault(VaultUnreachable):

@@ -226,8 +226,7 @@ def _finding_for_refused_content(
     key = by_format.get(secret.content.format, "format")
     message = f"{error.reason}: version {identity.version} of {identity.source}: {error.message}"
     if error.reason == Reason.FIELD_MISSING:
-        lead_in = " Correct" if message.endswith("?") else "; correct"
-        message += f"{lead_in} `{key}`, or write a version that has it"
+        message += f"; correct `{key}`, or write a version that has it"
     code = Exit.HELD if level == Level.ERROR else Exit.DONE
     cause = cause_key_for_refused_content(secret.name, error.reason)
     return Finding(level, f"{where}.{key}", message, code, cause=cause)

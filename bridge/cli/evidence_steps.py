@@ -322,9 +322,12 @@ def _max_ages_of_tree_secrets(
 
 def _tree_has_secret(tree: Tree, name: str, source: str) -> bool:
     """Return whether a tree maps ``source``, as records spell it, to the secret ``name``."""
-    prefix = tree.folder
-    path = source.partition(" (namespace ")[0].removeprefix(f"{prefix.mount}/{prefix.vault_path}")
-    return tree.includes(path) and tree.name_of(path) == name and str(prefix.below(path)) == source
+    # Records spell a path like its folder, with the rest of the path before the namespace.
+    folder = f"{tree.folder.mount}/{tree.folder.vault_path}"
+    namespace = str(tree.folder).removeprefix(folder)
+    path = source.removeprefix(folder).removesuffix(namespace)
+    is_in_folder = str(tree.folder.below(path)) == source
+    return is_in_folder and tree.includes(path) and tree.name_of(path) == name
 
 
 @contextmanager

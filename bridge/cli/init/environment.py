@@ -203,14 +203,14 @@ def vault_settings_for_operator(
 
 @contextmanager
 def suggest_network_option_on_error(vault: VaultSettings, answers: Answers) -> Iterator[None]:
-    """Replace the advice to correct ``vault.address``, which may be right inside the swarm."""
+    """Add to the advice to correct ``vault.address``, which may be right inside the swarm."""
     try:
         yield
     except VaultUnreachable as error:
-        if "vault.address" not in error.hint or not answers.stack:
+        if error.setting != "address" or not answers.stack:
             raise
         if vault.address.rstrip("/") != answers.address.rstrip("/"):
-            error.hint = error.hint.replace("`vault.address`", "$VAULT_ADDR")
+            error.hint += ". With --network, `init` takes that address from $VAULT_ADDR"
         else:
             error.hint += (
                 ". If Vault is a service of the swarm, name its network with --network, and set"

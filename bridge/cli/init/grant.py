@@ -21,7 +21,7 @@ from bridge.cli.shared import unreadable_as_usage_error
 from bridge.cli.wait.environment import with_sudo_hint
 from bridge.config import Configuration
 from bridge.config.kv_mounts import kv_mounts
-from bridge.errors import AnswerLost, BridgeError, Exit, VaultRefused
+from bridge.errors import AnswerLost, BridgeError, Exit, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
@@ -265,8 +265,8 @@ def _suggest_ca_option_on_error(ca: str) -> Iterator[None]:
     """Replace the advice to set ``vault.ca_file``: `init` takes the CA only from ``--ca``."""
     try:
         yield
-    except BridgeError as error:
-        if "vault.ca_file" in error.hint:
+    except VaultUnreachable as error:
+        if error.setting == "ca_file":
             error.hint = "give the file of its CA with --ca"
             if ca:
                 error.hint += f"; {ca} does not hold that CA"

@@ -58,10 +58,9 @@ def open_vault_with_user_token(environ: Mapping[str, str]) -> Iterator[Vault]:
     except LoginRefused as error:
         raise no_token or error from None
     except VaultUnreachable as error:
-        hint = error.hint
-        if not hint or "`vault" in hint:  # it names keys of the configuration
-            hint = f"check Vault, ${address_variable} and ${variables.tool.upper()}_CACERT"
-        raise VaultUnreachable(error.message, hint=hint) from None
+        if error.setting or not error.hint:  # this command reads no configuration
+            error.hint = f"check Vault, ${address_variable} and ${variables.tool.upper()}_CACERT"
+        raise
     finally:
         vault.close()
 

@@ -32,7 +32,7 @@ def string_field_value(fields: Mapping[str, Any], name: str) -> str:
     if name not in fields:
         message = f"the version in Vault has no field {name!r}"
         suggestion = same_name_respelled(name, fields)
-        message += f": did you mean {suggestion!r}?" if suggestion else ""
+        message += f" (did you mean {suggestion!r}?)" if suggestion else ""
         raise ContentRefused(Reason.FIELD_MISSING, message)
     value = fields[name]
     if not isinstance(value, str):

@@ -153,6 +153,7 @@ def outage_from_error(error: HttpError, address: str, *, database: bool) -> Vaul
         database: Whether Vault runs a statement in a database for this request.
     """
     error_type, problem, hint = VaultUnreachable, f"is not ready ({error.text})", ""
+    setting = None
     if error.location:
         # Name only the host: the path and the query may contain anything.
         match = re.match(r"(\w*:?//)(?:[^/?#]*@)?([^/?#]*)", error.location)
@@ -160,13 +161,15 @@ def outage_from_error(error: HttpError, address: str, *, database: bool) -> Vaul
         problem = f"redirects to {host}"
         hint = "the bridge's token is not sent there; give an address that answers by itself"
     elif error.wants_tls:
-        problem, hint = "requires TLS", "write `https://` in `vault.address`"
+        problem, hint, setting = "requires TLS", "write `https://` in `vault.address`", "address"
     elif error.body is None:
         error_type = VaultUnreachable if error.is_transient else NotVault
         problem = f"is not reached (a {error.status} that is not Vault's)"
-        hint = "check the proxy or load balancer in between, and `vault.address`"
         if error.not_found and error.prefix:
             hint = f"correct the path prefix {error.prefix}, or let the proxy strip that prefix"
+        else:
+            hint = "check the proxy or load balancer in between, and `vault.address`"
+            setting = "address"
     elif database and _ENGINE_ERROR.match(error.text) and not _NOT_READY.search(error.text):
         if not error.database_is_away:
             return None
@@ -179,6 +182,7 @@ def outage_from_error(error: HttpError, address: str, *, database: bool) -> Vaul
         everywhere=error.status in _SERVER_WIDE_STATUSES or error.wants_tls,
         retry_after=error.retry_after,
         status=error.status,
+        setting=setting,
     )
 
 

@@ -56,19 +56,20 @@ def open_session(settings: VaultSettings) -> requests.Session:
 def connection_error(error: Exception, settings: VaultSettings, *, write: bool) -> VaultUnreachable:
     """Return the error for a request that got no answer."""
     hung = any(isinstance(cause, TimeoutError) for cause in cause_chain(error))
-    problem, hint = _failure_cause_and_hint(error, settings)
+    problem, hint, setting = _diagnose(error, settings)
     if end := _expired_client_certificate(error, settings):
-        problem, hint = end.text(end.at), end.remedy
+        problem, hint, setting = end.text(end.at), end.remedy, None
     if write and isinstance(error, requests.exceptions.ReadTimeout):
         hint = "it may still be carried out; for a slow database, raise `vault.write_timeout`"
+        setting = "write_timeout"
     elif isinstance(error, requests.exceptions.ProxyError):
-        problem, hint = f"outbound proxy: {problem}", "see `vault.proxy`"
+        problem, hint, setting = f"outbound proxy: {problem}", "see `vault.proxy`", "proxy"
     message = f"no usable answer from Vault at {settings.address} ({problem})"
-    return VaultUnreachable(message, hint=hint, everywhere=True, hung=hung)
+    return VaultUnreachable(message, hint=hint, everywhere=True, hung=hung, setting=setting)
 
 
-def _failure_cause_and_hint(error: Exception, settings: VaultSettings) -> tuple[str, str]:
-    """Return cause and remedy, never the error's own text, which quotes URLs."""
+def _diagnose(error: Exception, settings: VaultSettings) -> tuple[str, str, str | None]:
+    """Return cause, remedy and the setting in doubt; never the error's text, which quotes URLs."""
     if reason := tls_failure_reason(error):
         hint = tls_hint(reason, "vault")
         kind = tls_problem(reason)
@@ -79,18 +80,19 @@ def _failure_cause_and_hint(error: Exception, settings: VaultSettings) -> tuple[
         elif kind == TlsProblem.UNTRUSTED:
             reason = f"its certificate is not trusted: {reason}"
             hint = hint if settings.ca_file else "name the file of its CA as `vault.ca_file`"
-        return reason, hint
+        return reason, hint, _SETTING_BY_TLS_PROBLEM.get(kind)
     for cause in cause_chain(error):
         for error_type, problem, hint in _DIAGNOSES:
             if isinstance(cause, error_type):
-                return problem, hint
+                return problem, hint, "address"
     if tunnel := re.search(r"Tunnel connection failed: \d+", str(error)):
-        return tunnel[0], ""
+        return tunnel[0], "", None
     *_, root_cause = cause_chain(error)
     problem = getattr(root_cause, "strerror", None) or type(root_cause).__name__
     if isinstance(root_cause, ConnectionError) and settings.address.startswith("https:"):
-        return problem, tls_hint("", "vault")  # under TLS 1.3 a reset may overtake the alert
-    return problem, "see `vault.address`"
+        # Under TLS 1.3 a reset may overtake the alert.
+        return problem, tls_hint("", "vault"), "cert_file"
+    return problem, "see `vault.address`", "address"
 
 
 def _expired_client_certificate(error: Exception, settings: VaultSettings) -> LoginEnd | None:
@@ -106,6 +108,14 @@ def _expired_client_certificate(error: Exception, settings: VaultSettings) -> Lo
     end = read_certificate_end(file, has_failed=True)
     return end if end and end.at <= time.time() else None
 
+
+_SETTING_BY_TLS_PROBLEM = {
+    TlsProblem.UNUSABLE_FILE: "cert_file",
+    TlsProblem.WRONG_NAME: "tls_server_name",
+    TlsProblem.UNTRUSTED: "ca_file",
+    TlsProblem.NO_TLS: "address",
+    None: "cert_file",
+}
 
 _DIAGNOSES = (
     (ConnectionRefusedError, "connection refused", "is Vault running there? See `vault.address`"),
