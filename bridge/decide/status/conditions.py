@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 
 from bridge.decide.context import Context
@@ -65,8 +65,6 @@ def build_condition(
     source = _source_of(row, versions, context)
     running = oldest_running_version(versions, context.world)
     freed = _freed_values(target, findings, context) if target else []
-    unused = [version for version, values in freed if values.is_whole]
-    unused_numbers = _unused_version_numbers(unused, versions)
     condition = Condition(
         name=name,
         state=shown.state,
@@ -80,11 +78,9 @@ def build_condition(
         vault_version=row.vault_version,
         running_version=running.version if running else None,
         versions=_version_numbers(versions, target),
-        unused=unused_numbers,
+        freed=tuple(_names_of_freed_values(freed, versions)) if freed else (),
         running_name=_running_version_name(running, versions, context),
         version_names=_version_names(versions),
-        unused_names=_unused_version_names(unused, unused_numbers),
-        unused_fields=_unused_fields(freed),
         has_files=bool(versions and versions[0].file),
         hand_made=hand_made_uses(name, source, context),
         rotation=_name_of_latest_rotation(target, context.instance),
@@ -170,39 +166,24 @@ def _freed_values(
     ]
 
 
-def _unused_version_numbers(
-    unused: Sequence[SecretVersion], versions: Sequence[SecretVersion]
-) -> tuple[int, ...]:
-    if not unused:
-        return ()
-    # A path that was deleted counts from 1 again, so one number may stand for several versions.
-    unused_ids = {version.id for version in unused}
-    needed = {version.identity.version for version in versions if version.id not in unused_ids}
-    numbers = dict.fromkeys(version.identity.version for version in unused)
-    return tuple(number for number in numbers if number not in needed)
-
-
-def _unused_fields(
-    freed: Iterable[tuple[SecretVersion, FreedFields]],
-) -> tuple[tuple[VersionName, tuple[str, ...]], ...]:
-    return tuple(
-        (version.name, values.fields)
-        for version, values in freed
-        if values.is_compared and not values.is_whole
-    )
+def _names_of_freed_values(
+    freed: Sequence[tuple[SecretVersion, FreedFields]], versions: Sequence[SecretVersion]
+) -> Iterator[tuple[VersionName, tuple[str, ...]]]:
+    # One number may stand for several versions: a deleted path counts from 1 again, and hand-made
+    # values share a number. While one of those is needed, another may be its duplicate.
+    whole_ids = {version.id for version, values in freed if values.is_whole}
+    needed = {version.identity.version for version in versions if version.id not in whole_ids}
+    for version, values in freed:
+        if version.identity.version not in needed:
+            yield version.name, ()
+        elif values.is_compared and values.fields and not values.is_whole:
+            yield version.name, values.fields
 
 
 def _version_names(versions: Sequence[SecretVersion]) -> tuple[VersionName, ...]:
     if not any(version.name.docker_name for version in versions):
         return ()  # the usual case, in which a tuple for each secret would only cost memory
     return tuple(version.name for version in reversed(versions))
-
-
-def _unused_version_names(
-    unused: Sequence[SecretVersion], numbers: Sequence[int]
-) -> tuple[VersionName, ...]:
-    # While one hand-made value is needed, another may be a duplicate of it that no label links.
-    return tuple(version.name for version in unused if version.identity.version in numbers)
 
 
 def _running_version_name(

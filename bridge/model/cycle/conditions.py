@@ -271,8 +271,8 @@ class Condition:
         overdue_at: When the content in use exceeds ``max_age``, seconds since the epoch; None
             without a ``max_age``.
         overdue: Whether ``overdue_at`` has passed.
-        unused: Mirrored versions of which no service or task has any value, oldest first.
-        unused_fields: The versions of which only some fields are unused, with those fields.
+        freed: The mirrored versions with values that may be revoked, oldest first. Each has the
+            names of those fields, or no names if all its values are unused.
         leases: Generations whose credential is still valid, oldest first.
         rotation: Name of the rotation to the newest known version, see ``rotation_name``; empty if
             no version is known.
@@ -291,9 +291,9 @@ class Condition:
         configured: The configuration keys that are already set, so that no step advises them.
         own_steps: Next steps that replace the usual ones for a hold, a notice or a service.
         outranked: The other findings on the whole secret, in the order of ``Rank``.
-        running_name, version_names, unused_names: The display names of ``running_version``,
-            ``versions`` and ``unused``. Versions that share a number have a name each.
-            ``version_names`` is empty if the numbers suffice as names.
+        running_name, version_names: The display names of ``running_version`` and ``versions``.
+            Versions that share a number have a name each. ``version_names`` is empty if the numbers
+            suffice as names.
         has_files: Whether each version has a Docker secret for each of several files.
         hand_made: The hand-made Docker secrets that may hold a former value, so that no former
             value counts as unused. Includes those of other secrets with the same Vault path.
@@ -311,7 +311,7 @@ class Condition:
     created: float | None = None
     overdue_at: float | None = None
     overdue: bool = False
-    unused: tuple[int, ...] = ()
+    freed: tuple[tuple[VersionName, tuple[str, ...]], ...] = ()
     leases: tuple[LeaseCondition, ...] = ()
     rotation: str = ""
     changed: float | None = None
@@ -329,8 +329,6 @@ class Condition:
     outranked: tuple[StatusFinding, ...] = ()
     running_name: VersionName | None = None
     version_names: tuple[VersionName, ...] = ()
-    unused_names: tuple[VersionName, ...] = ()
-    unused_fields: tuple[tuple[VersionName, tuple[str, ...]], ...] = ()
     has_files: bool = False
     hand_made: tuple[HandMadeUse, ...] = ()
 
@@ -338,6 +336,16 @@ class Condition:
         """Return the display name for a version number; the newest if several versions share it."""
         names = (name for name in reversed(self.version_names) if name.number == number)
         return next(names, VersionName(number))
+
+    @property
+    def unused(self) -> tuple[int, ...]:
+        """The numbers of the versions of which no service or task has any value."""
+        return tuple(dict.fromkeys(name.number for name, fields in self.freed if not fields))
+
+    @property
+    def unused_fields(self) -> list[tuple[VersionName, tuple[str, ...]]]:
+        """The versions of which only some fields are unused, with those fields."""
+        return [(name, fields) for name, fields in self.freed if fields]
 
     @property
     def shown_name(self) -> str:

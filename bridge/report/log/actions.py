@@ -83,18 +83,17 @@ class ActionLog:
         """
         if not self._labelled_unused or self._view is None:
             return
-        by_name = {condition.name: condition for condition in conditions}
+        freed = {condition.name: condition.freed for condition in conditions}
         for version in tuple(self._labelled_unused.values()):
             if self._view.pending_request(RequestCommand.ROLLBACK, version.secret):
                 continue  # services may be about to return to it
             message = "no service or task uses it"
-            condition = by_name.get(version.secret)
-            fields = dict(condition.unused_fields).get(version.name, ()) if condition else ()
+            fields = dict(freed.get(version.secret, ())).get(version.name)
             if version.id not in self._view.version_by_id:
                 # It was pruned at once. As for `wait`, its successor shows whether it has worked.
                 successors = self._view.versions_of(self._instance, version.secret)
                 is_unused = any(entry.id == version.id for v in successors for entry in v.replaces)
-            elif fields or (condition and version.name in condition.unused_names):
+            elif fields is not None:
                 message += f": you can revoke its {', '.join(fields) or 'value'}"
                 is_unused = True
             else:

@@ -10,8 +10,8 @@ from urllib.parse import quote
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.world import World
-from bridge.model.reasons import NO_ALERT_REASONS, NOT_CONFIGURED, VAULT_UNAVAILABLE, State
-from bridge.model.stored.history import VersionHistory, without_quarantines_from_adoption
+from bridge.model.reasons import NO_ALERT_REASONS, VAULT_UNAVAILABLE, State
+from bridge.model.stored.history import without_quarantines_from_adoption
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.text.times import parse_seconds
@@ -32,6 +32,7 @@ from bridge.report.page.view import (
 from bridge.report.status.aliases import alias_summaries
 from bridge.report.status.one_secret import stored_notes_of
 from bridge.report.status.table import do_not_revoke_warnings
+from bridge.report.version_outcome import setback_of
 
 _LOW_LEASE_SHARE = 0.2
 """Remaining share of a lease below which it is marked as low. Renewal is due long before."""
@@ -87,7 +88,6 @@ def _row_of(condition: Condition, context: RowContext, *, is_quiet: bool) -> Row
     return Row(
         secret=condition,
         standing=standing,
-        is_current=_all_services_have_current_version(condition, context),
         lease=_lease_lifetime_bar(condition, context),
         quiet=is_quiet or standing == Attention.CURRENT or _is_shown_in_banner(condition, context),
         moved=_rollout_progress(condition, context) if condition.state == State.ROLLING else None,
@@ -98,27 +98,20 @@ def _row_of(condition: Condition, context: RowContext, *, is_quiet: bool) -> Row
 
 
 def _quarantine_note(condition: Condition, context: RowContext) -> str:
-    """Return a note such as "v2 failed, rolled back" if the newest version is quarantined.
-
-    The note says "rolled back" only once no task has the version. There is no note if the secret is
-    ``Synced``, or if the quarantined version is no longer Vault's current version.
-    """
+    """Return a note such as "v2 failed, rolled back" if Vault's current version is set aside."""
     if condition.state == State.SYNCED:
         return ""
+    swarm = context.world.swarm
     newest = next(
         iter(without_quarantines_from_adoption(context.versions_of(condition.name))), None
     )
-    if newest is None or not newest.quarantined:
+    setback = newest and setback_of(newest, swarm)
+    if not (newest and setback) or condition.vault_version not in (None, newest.identity.version):
         return ""
-    number = newest.identity.version
-    if condition.vault_version not in (None, number):
-        return ""
-    history = VersionHistory(newest)
-    failed = any(attempt.failed for attempt in history.attempts.values())
-    text = f"{newest.name.short} {'failed' if failed else 'set aside'}"
-    if newest.id in context.world.swarm.secret_ids_of_live_tasks:
+    text = f"{newest.name.short} {setback.cause}"
+    if newest.id in swarm.secret_ids_of_live_tasks:
         return f"{text}, still in use"
-    return f"{text}, rolled back" if history.reached_a_service else text
+    return f"{text}, rolled back" if setback.is_rolled_back else text
 
 
 def details_of(condition: Condition, context: RowContext) -> SecretDetails:
@@ -166,28 +159,6 @@ def _page_section_of(condition: Condition, context: RowContext) -> Attention:
 def _is_shown_in_banner(condition: Condition, context: RowContext) -> bool:
     """Return whether a secret's reason is an outage of Vault that the page's banner shows."""
     return context.vault_away and condition.reason in VAULT_UNAVAILABLE
-
-
-def _all_services_have_current_version(condition: Condition, context: RowContext) -> bool | None:
-    """Return whether every service is on Vault's current version; None if that is not known.
-
-    The specs alone do not decide this: in a service's first rollout, its spec names the version
-    while its tasks still have none.
-    """
-    version = condition.vault_version
-    if condition.reason in NOT_CONFIGURED or version is None:
-        return None
-    service_versions = {service.version for service in condition.services}
-    running = condition.running_version
-    if running is None and not service_versions:
-        return version in condition.versions
-    if running not in (None, version) or service_versions - {version}:
-        return False
-    if condition.state == State.SYNCED:
-        return True
-    is_first_rollout = running is None and condition.state == State.ROLLING
-    counts = _task_counts(condition.name, context.services_of(condition), context)
-    return not is_first_rollout and all(count.version is not None for count in counts)
 
 
 # --- services -------------------------------------------------------------------------------------

@@ -223,8 +223,6 @@ class Row:
 
     Attributes:
         standing: The section of the page that shows the row.
-        is_current: Whether every service is known to be on Vault's current version; None if that
-            version is not known.
         lease: Remaining lifetime of the running version's credential; None if it has none.
         quiet: Whether to omit the message, because the secret is current or a banner shows it.
         moved: How many tasks run on the newest version, and how many tasks are desired; None unless
@@ -237,7 +235,6 @@ class Row:
 
     secret: Condition
     standing: Attention
-    is_current: bool | None
     lease: LifetimeBar | None
     quiet: bool
     moved: tuple[int, int] | None

@@ -21,7 +21,7 @@ def guessed_worker_warnings(
     """
     if not desired.rollout.guesses_workers:
         return
-    for name in (c.name for c in conditions if c.unused or c.unused_names or c.unused_fields):
+    for name in (c.name for c in conditions if c.freed):
         for version in swarm.versions_of(desired.instance, name):
             for guess in notes_on_guessed_workers(version, swarm):
                 yield f"{name}: {guess.text}. Read its log before you revoke anything."

@@ -22,7 +22,6 @@ from bridge.model.stored.history import (
     VersionHistory,
     without_quarantines_from_adoption,
 )
-from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.stored.requests import RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, group_by_key
@@ -52,6 +51,7 @@ from bridge.report.terminal.rows import (
     print_table,
     print_wrapped,
 )
+from bridge.report.version_outcome import SET_ASIDE_IN_PART, setback_of, standing_of
 
 _MAPPING_ORIGINS = {
     AskedBy.FILE: "the configuration",
@@ -59,8 +59,6 @@ _MAPPING_ORIGINS = {
     AskedBy.REFERENCE: "its spec",
 }
 """The texts of the column NAMED IN, which shows where a service is mapped to the secret."""
-
-_PARTLY_QUARANTINED = "set aside in part"  # as JSON has it
 
 _PLAIN_VERSION_STATES = {
     "set aside": "withdrawn",
@@ -175,7 +173,7 @@ def _version_table(
             if identity.is_hand_made
             else identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age_text(version.created, now)} ago",
-            _standing_in_plain_words(version, condition),
+            _standing_in_plain_words(version, condition, swarm),
             ", ".join(_services_using_version(version, swarm)) or "-",
         )
     return table
@@ -193,48 +191,17 @@ def _services_using_version(version: SecretVersion, swarm: SwarmView) -> list[st
     return [*sorted(names), *(f"{name} (kept)" for name in sorted(kept - names))]
 
 
-def _standing(version: SecretVersion, condition: Condition) -> str:
-    """Return ``version_state``, but call a version unused only if all its values may be revoked.
-
-    A version that has worked nowhere may hold the password in use.
-    """
-    word = version_state(version)
-    if word != "unused" or version.identity.version in condition.unused:
-        return word
-    return "replaced" if version.counts_as_working_anywhere else "never confirmed"
-
-
-def _standing_in_plain_words(version: SecretVersion, condition: Condition) -> str:
-    word = _standing(version, condition)
+def _standing_in_plain_words(version: SecretVersion, condition: Condition, swarm: SwarmView) -> str:
+    word = standing_of(version, condition)
     text = _PLAIN_VERSION_STATES.get(word, word)
-    if word == _PARTLY_QUARANTINED:
-        has_failed = version.quarantine_messages(*FAILURE_CAUSES)
-        text = "failed on a service" if has_failed else "set aside by an operator"
+    if word == SET_ASIDE_IN_PART and (setback := setback_of(version, swarm)):
+        where = "by an operator" if setback.cause == "set aside" else "on a service"
+        text = f"{setback.cause} {where}"
     dates = version.content_dates
     if dates.unchanged:
         # With `files`, the others may be new.
         text += f", file {dates.oldest} unchanged" if dates.oldest else ", unchanged"
     return text
-
-
-def version_state(version: SecretVersion) -> str:
-    """Return the state of a version, in one or two words."""
-    if version.leased and version.leased.gone_at:
-        return "ended"
-    if version.leased and version.leased.retiring:
-        return "retiring"
-    if version.leased and version.leased.dead:
-        return "dead"
-    if version.quarantined:
-        return "set aside" if version.is_quarantined_for_all else _PARTLY_QUARANTINED
-    if version.unused:
-        return "failed" if version.has_failed else "unused"
-    if version.has_failed:
-        return "failed before"
-    if version.confirmed:
-        return "good"
-    attempts = VersionHistory(version).attempts.values()
-    return "untried" if any(attempt.untried for attempt in attempts) else "on trial"
 
 
 def _service_table(condition: Condition, now: float) -> Table:
@@ -292,7 +259,7 @@ def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -
                 "created": version.identity.created,
                 "content_created": version.content_dates.created,
                 "unchanged": version.content_dates.unchanged,
-                "standing": _standing(version, condition),
+                "standing": standing_of(version, condition),
                 "good": version.confirmed or None,
                 "services": sorted(
                     service.name for service in swarm.services_by_secret.get(version.id, ())

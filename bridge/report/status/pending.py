@@ -116,13 +116,4 @@ def _with_pending_request(
         reason, message = condition.reason, f"{condition.message}. {message}"
         cause = Reason.WISHED
     # The request may bring back a version that is unused now, so no value may be retired.
-    return replace(
-        condition,
-        state=state,
-        reason=reason,
-        message=message,
-        cause=cause,
-        unused=(),
-        unused_names=(),
-        unused_fields=(),
-    )
+    return replace(condition, state=state, reason=reason, message=message, cause=cause, freed=())

@@ -50,7 +50,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "versions": list(condition.versions),
                 "unused": list(condition.unused),
                 "running_name": _docker_name(condition.running_name),
-                "unused_names": [name.short for name in condition.unused_names],
+                "unused_names": [name.short for name, fields in condition.freed if not fields],
                 "unused_fields": {name.short: list(fs) for name, fs in condition.unused_fields},
                 "created": timestamp_or_none(condition.created),
                 "failing": list(condition.failing_services),
@@ -195,9 +195,9 @@ def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     if overdue:
         yield f"Overdue for rotation as well: {', '.join(overdue)}"
     unused = [
-        ", ".join(_full_version_name(c, name) for name in c.unused_names)
+        ", ".join(_full_version_name(c, name) for name, fields in c.freed if not fields)
         for c in conditions
-        if c.unused_names
+        if c.unused
     ]
     unused += [
         f"{' and '.join(fields)} of {_full_version_name(c, name)}"

@@ -14,6 +14,7 @@ from bridge.model.versions.source import Source
 from bridge.report.next_step import unconfirmed_users_warning
 from bridge.report.terminal.rows import abbreviated_list
 from bridge.report.vault_status.documents import FieldChanges, SecretStatus, VersionOutcome
+from bridge.report.version_outcome import setback_of
 
 _ALTHOUGH_IN_USE = {
     Reason.UP_TO_DATE: "its rotation is not finished",
@@ -64,8 +65,8 @@ def secret_summary(
     has_current = current is not None and current.id in swarm.secret_ids_of_live_tasks
     has_only_current = has_current and len(in_use) == 1
 
-    if current and current.failed_service_ids:
-        failure = f"{numbering.name_of(current)} failed{_where_it_failed(current, swarm)}"
+    if current and (where := _where_it_failed(current, swarm)) is not None:
+        failure = f"{numbering.name_of(current)} failed{where}"
         return f"{failure}; {'tasks still use it' if has_only_current else used}"
     if status.rollout != "held":
         former = _former_value_text(status.current_outcome)
@@ -85,16 +86,15 @@ def _names_of(ids: Container[str], numbering: VaultNumbering) -> list[str]:
     return list(dict.fromkeys(map(numbering.name_of, versions)))
 
 
-def _where_it_failed(version: SecretVersion, swarm: SwarmView) -> str:
-    ids = version.failed_service_ids
-    names = sorted(swarm.service_by_id[id_].name for id_ in ids if id_ in swarm.service_by_id)
-    if swarm.failure_on_removed_service(version) is not None and not names:
+def _where_it_failed(version: SecretVersion, swarm: SwarmView) -> str | None:
+    """Return the words after "v2 failed"; None if the version has not failed."""
+    setback = setback_of(version, swarm)
+    if setback is None or setback.cause != "failed":
+        return None
+    if swarm.failure_on_removed_service(version) is not None and not setback.services:
         return " on a service that was removed since"
-    users = {task.service_id for task in swarm.tasks_by_secret.get(version.id, ())}
-    users |= {service.id for service in swarm.services_by_secret.get(version.id, ())}
-    is_rolled_back = not users if "" in ids else users.isdisjoint(ids)
-    where = f" on {abbreviated_list(names)}" if names else ""
-    return f"{where} and was rolled back" if is_rolled_back else where
+    where = f" on {abbreviated_list(setback.services)}" if setback.services else ""
+    return f"{where} and was rolled back" if setback.is_rolled_back else where
 
 
 def _former_value_text(outcome: VersionOutcome | None) -> str:

@@ -21,7 +21,6 @@ from bridge.model.stored.requests import AdoptionMatch
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code, sync_exit_code
 from bridge.report.status.messages import message_and_step_lines
-from bridge.report.status.one_secret import version_state
 from bridge.report.status.table import print_status, status_json
 from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.harness.status import Status
@@ -63,7 +62,7 @@ def test_an_earlier_mark_does_not_count_beside_a_hand_made_secret():
     assert stack.condition.unused == (1,)
     deploy_by_hand(stack, "pay")
     assert (former(stack), stack.condition.unused) == ("in use", ())
-    assert version_state(stack.version("db_v1")) != "unused"
+    assert not stack.version("db_v1").unused
 
     # This decision sees only one of the secret's services.
     stack.swarm.edit(stack.ids["a"], lambda spec: spec.update(Labels={"team": "shop"}))

@@ -94,7 +94,7 @@ class Outputs(OneService):
         assert self.unused_in_status() == self.unused_in_log() == unused
         assert sorted(self.freed_by_wait()) == unused
         assert self.in_vault().rows["db"].summary.endswith("; the former value is unused")
-        assert self.page_row().is_current
+        assert self.page_row().standing == "current"
         assert self.page_row().details.still_needed is None
         assert self.audited().is_complete
 
@@ -116,6 +116,19 @@ def test_all_outputs_agree_through_a_rotation_and_a_failed_one():
     # Version 3 has worked nowhere, so it may hold the password of version 4 beside a typo.
     day.write("corrected")
     day.assert_all_say_done(unused=[1, 2])
+
+
+def test_the_page_says_rolled_back_only_when_wait_does():
+    day = Outputs()
+    day.vault.write("db", POISON)
+    notes = set()
+    for _ in range(40):
+        day.seconds_pass(1)
+        note, summary = day.page_row().setback, day.in_vault().rows["db"].summary
+        assert ("v2 failed" in note) == ("v2 failed" in summary)
+        assert ("rolled back" in note) == ("rolled back" in summary)
+        notes.add(note)
+    assert "v2 failed, rolled back" in notes
 
 
 def test_status_frees_nothing_while_a_rollback_is_asked_for():

@@ -184,7 +184,7 @@ def test_sealed_vault_is_one_banner_that_no_row_repeats() -> None:
     assert banner.text == f"Vault is sealed. {first}"
     assert "`vault.address`" in banner.remedy
     assert {(row.standing, row.quiet) for row in rows(view).values()} == {(Attention.WAITS, True)}
-    with_version = {row.secret.name for row in rows(view).values() if row.is_current is not None}
+    with_version = {row.secret.name for row in rows(view).values() if row.secret.vault_version}
     assert with_version == {
         "shop_db",
         "ledger_db",
@@ -311,7 +311,7 @@ def test_a_new_secret_is_not_current_before_all_tasks_have_it(
     row = rows(view)["db"]
     assert (row.standing, row.secret.running_version) == (Attention.MOVES, running)
     assert row.moved == (moved, len(states))
-    assert row.is_current == (moved == len(states))
+    assert "in no task" not in summary_of("db", view)
     assert view.headline.text == "The secret is rolling."
 
 

@@ -14,6 +14,7 @@ from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import GOOD
 from bridge.model.versions.source import HAND_MADE_VERSION
+from bridge.model.versions.version_name import VersionName
 from bridge.report.status.exits import exit_code
 from bridge.report.status.messages import message_and_step_lines
 from bridge.report.status.pending import plan_as_shown_by_status
@@ -145,7 +146,7 @@ def test_a_rollback_names_its_version(wish: OperatorRequest, to: str) -> None:
     world = world_of(document(1), [OLD], SERVICES)
     plan = plan_of(desired_of("api", "web"), world)
     assert plan.conditions[0].state == State.SYNCED
-    plan = replace(plan, conditions=(replace(plan.conditions[0], unused=(1,)),))
+    plan = replace(plan, conditions=(replace(plan.conditions[0], freed=((VersionName(1), ()),)),))
     (condition,) = plan_as_shown_by_status(plan, {"db": wish}, "").conditions
     assert condition.unused == ()
     assert (condition.state, condition.message.partition(";")[0]) == (

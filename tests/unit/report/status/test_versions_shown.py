@@ -6,7 +6,7 @@ import pytest
 
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import FAILED, UNUSED
-from bridge.report.status.one_secret import version_state
+from bridge.report.version_outcome import standing_of
 from tests.support.builders import (
     PATH_CREATED,
     desired_of,
@@ -37,7 +37,9 @@ def test_a_number_that_is_in_use_again_is_not_to_be_retired() -> None:
 def test_a_version_that_failed_and_may_be_tried_again_is_not_on_trial() -> None:
     world = world_of(document(2), [secret_of(1), secret_of(2, labels={FAILED: PATH_CREATED})])
     newest, former = world.swarm.versions_of("default", "db")
-    assert (version_state(newest), version_state(former)) == ("failed before", "on trial")
+    (condition,) = plan_of(desired_of(), world).conditions
+    assert standing_of(newest, condition) == "failed before"
+    assert standing_of(former, condition) == "on trial"
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Service, Task
 from bridge.model.versions.labels import GOOD, QUARANTINE, ROLL
-from bridge.report.status.one_secret import version_state
+from bridge.report.version_outcome import standing_of
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
@@ -83,7 +83,7 @@ def test_a_version_that_no_task_has_run_is_not_good() -> None:
         assert not rests.rolling
         assert rests.conditions[0].state == State.SYNCED
     newest = one_service(empty, untried()).swarm.versions_of("default", "db")[0]
-    assert version_state(newest) == "untried"
+    assert standing_of(newest, rests.conditions[0]) == "untried"
 
 
 def test_one_service_with_tasks_proves_a_version_for_all() -> None:
