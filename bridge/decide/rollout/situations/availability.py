@@ -92,8 +92,7 @@ def _deadline_of_start_after_recovery(rollout: ServiceRollout, down_since: float
     An outage stays recorded until a task has run for ``RECOVERY_PERIOD``, and the corrected value
     often comes sooner. The result is None if there is no such update, or its start has gone wrong.
     """
-    labels = _versions_with_label(rollout, WAS_UP)
-    up_at = max((ServiceUpBeforeUpdate.read(text).at for _, text in labels), default=down_since)
+    up_at = _latest_update_that_found_service_up(rollout, otherwise=down_since).at
     if up_at <= down_since or up_at < rollout.health.last_failure_at or not rollout.is_in_progress:
         return None
     due = task_start_deadline(rollout, up_at)
@@ -111,13 +110,19 @@ def _versions_with_label(rollout: ServiceRollout, prefix: str) -> _Labels:
     ]
 
 
+def _latest_update_that_found_service_up(
+    rollout: ServiceRollout, *, otherwise: float
+) -> ServiceUpBeforeUpdate:
+    """Return the newest was-up label. It shows that any outage from an earlier update had ended."""
+    labels = _versions_with_label(rollout, WAS_UP)
+    updates = (ServiceUpBeforeUpdate.read(text) for _, text in labels)
+    return max(updates, key=lambda update: update.at, default=ServiceUpBeforeUpdate(otherwise))
+
+
 def task_start_deadline(rollout: ServiceRollout, since: float) -> float:
     """Return when a service that has been starting since ``since`` should have a running task."""
     service = rollout.service
-    updates = [
-        ServiceUpBeforeUpdate.read(text) for _, text in _versions_with_label(rollout, WAS_UP)
-    ]
-    latest = max(updates, key=lambda update: update.at, default=ServiceUpBeforeUpdate(since))
+    latest = _latest_update_that_found_service_up(rollout, otherwise=since)
     if latest.due is not None:
         return latest.due
     if latest.start is not None:
@@ -265,11 +270,11 @@ def track_outage_after_update(rollout: ServiceRollout, down_since: float | None)
     If so, ``status.down_after`` names the secrets of that update. Once the service has stayed up
     again, drop the labels that say it was up before the update.
     """
-    labels = _versions_with_label(rollout, WAS_UP)
-    if not labels or rollout.service.is_inconsistent:
+    labelled = [version for version, _ in _versions_with_label(rollout, WAS_UP)]
+    if not labelled or rollout.service.is_inconsistent:
         return
-    labelled = [version for version, _ in labels]
-    since = min(rollout.context.now, *(ServiceUpBeforeUpdate.read(text).at for _, text in labels))
+    now = rollout.context.now
+    since = min(now, _latest_update_that_found_service_up(rollout, otherwise=now).at)
 
     if not _are_all_desired_tasks_up(rollout):
         rollout.wake_when_tasks_are_steady(rollout.observed.tasks)

@@ -219,3 +219,11 @@ def test_an_outage_keeps_its_alarm_with_the_labels_of_release_0_7_0(labels, task
     plan = decided(rolled("db_v1") | labels, *tasks)
     assert exit_code(plan)
     assert pages(plan)
+
+
+@pytest.mark.parametrize(("failed_ago", "is_own_outage"), [(190, False), (2, True)])
+def test_only_a_failure_since_the_service_was_last_up_pages(failed_ago, is_own_outage):
+    """The former version keeps its label until the service has stayed up for a while."""
+    failed = task("failed", failed_ago, failed_ago + 1, **CRASHED)
+    plan = decided(was_up(5, ""), failed, task("starting", 1), on_former=was_up(200, ""))
+    assert pages(plan) == is_own_outage
