@@ -27,7 +27,6 @@ from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
 from bridge.model.content.agent_templates import advice_for_vault_agent_template
-from bridge.model.content.certificates import has_pem
 from bridge.model.content.fields import string_field_value
 from bridge.model.content.flaws import Flaw, describe_flaws, flaw_warning
 from bridge.model.content.payload import fields_used, render_files
@@ -237,7 +236,7 @@ def _finding_for_held_secrets(secrets: SecretsByConfigKey, reason: str, message:
 
 
 class DamageCheck:
-    """Judges values as the bridge does. It reads the swarm once, and only if a value needs it."""
+    """Judges values as the bridge does. It reads the swarm once."""
 
     def __init__(self, vault: Vault, swarm: Swarm, instance: str, now: float) -> None:
         self._vault = vault
@@ -257,8 +256,6 @@ class DamageCheck:
         """Return the finding on a version's flaws; None if it has none worth a word."""
         version = RenderedVersion(fields=fields, content=secret.content, files=files)
         flaws = version.all_flaws(self._now)
-        if secret.content.field is not None and not (flaws or has_pem(files)):
-            return None  # any other content may have lost a field
         damage: Sequence[Flaw] = ()
         with suppress(SwarmError, VaultError):  # other checks report these
             view = self._read_swarm()
