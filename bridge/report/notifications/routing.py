@@ -29,7 +29,7 @@ The module is pure. If its state is lost, it behaves like a process that has jus
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from math import inf
 
@@ -46,9 +46,11 @@ from bridge.report.notifications.problems import (
 )
 
 
-@dataclass(frozen=True, kw_only=True, slots=True)
+@dataclass(kw_only=True, slots=True)
 class ReceiverState:
     """One receiver's reported and pending notifications. Times are seconds since the epoch.
+
+    ``messages_of`` copies the state that it is given, and its steps change only that copy.
 
     Attributes:
         began: When this process became the leader; None while it is not.
@@ -73,8 +75,8 @@ class ReceiverState:
     inherited: frozenset[Problem] = frozenset()
     notified: frozenset[Problem] = frozenset()
     presumed: frozenset[Problem] = frozenset()
-    recovered_at: Mapping[ProblemSubject, float] = field(default_factory=dict)
-    sent: Mapping[tuple[Topic, str], float] = field(default_factory=dict)
+    recovered_at: dict[ProblemSubject, float] = field(default_factory=dict)
+    sent: dict[tuple[Topic, str], float] = field(default_factory=dict)
     pending_events: tuple[OneOffEvent, ...] = ()
     partly_recovered: bool = False
 
@@ -86,40 +88,38 @@ def messages_of(
     receiver: Receiver, former: ReceiverState, facts: CycleFacts
 ) -> tuple[tuple[Message, ...], ReceiverState]:
     """Return the messages that a receiver gets after a cycle, and the receiver's new state."""
-    former = _at_start_of_cycle(former, facts)
+    state = _copy_for_cycle(former, facts)
     problems: Mapping[Problem, str] = facts.problems
     rolling: Collection[str] = facts.rolling
-    if facts.failed and former.began is not None:
+    if facts.failed and state.began is not None:
         # A failed cycle observes nothing, so assume that all earlier problems persist.
         problems = {
             p: description
-            for p, description in former.descriptions.items()
+            for p, description in state.descriptions.items()
             if p.cause != SWARM_UNAVAILABLE
         } | dict(problems)
-        rolling = {problem.subject.secret for problem in former.notified}
+        rolling = {problem.subject.secret for problem in state.notified}
     elif not facts.leads:
-        return _outage_recovery_messages(receiver, former, facts), INITIAL_RECEIVER_STATE
-    problems = {p: text for p, text in problems.items() if receiver.concerns(p.subject.secret)}
-    state = _with_current_problems(receiver, former, problems, facts.at)
-    if former.began is None:
+        return _outage_recovery_messages(receiver, state, facts), INITIAL_RECEIVER_STATE
+
+    _note_current_problems(receiver, state, problems, facts.at)
+    lost = {name for name, condition in facts.conditions.items() if condition.has_lost_credential}
+    if state.began is None:
         # This process has just become the leader, and the previous one may have reported these. A
         # lost credential that is being replaced may be no problem now, but needs its *recovered*.
-        lost = filter(receiver.concerns, _secrets_with_lost_credential(facts) & facts.rolling)
         dangers = (
             Problem(ProblemSubject(Topic.LEASE_DANGER, name, ""), Reason.LEASE_VANISHED)
-            for name in lost
+            for name in filter(receiver.concerns, lost & facts.rolling)
         )
-        return (), replace(state, inherited=frozenset((*state.since, *dangers)))
-    state = _with_recovery_times(state, {*rolling, *_secrets_with_lost_credential(facts)}, facts.at)
-    messages: list[Message] = []
-    for step in (_notify_problems, _notify_recoveries, _notify_one_off_events):
-        notified, state = step(receiver, state, facts)
-        messages += notified
-    return tuple(messages), state
+        return (), replace(state, began=facts.at, inherited=frozenset((*state.since, *dangers)))
 
-
-def _secrets_with_lost_credential(facts: CycleFacts) -> set[str]:
-    return {name for name, condition in facts.conditions.items() if condition.has_lost_credential}
+    _note_recoveries(state, {*rolling, *lost}, facts.at)
+    messages = (
+        *_notify_problems(receiver, state, facts),
+        *_notify_recoveries(receiver, state, facts),
+        *_notify_one_off_events(receiver, state, facts),
+    )
+    return messages, state
 
 
 def _outage_recovery_messages(
@@ -138,8 +138,8 @@ def _outage_recovery_messages(
     return (replace(recovery_message(causes, facts.at, facts.instance), for_pagers=False),)
 
 
-def _at_start_of_cycle(state: ReceiverState, facts: CycleFacts) -> ReceiverState:
-    """Return the state without times in the future, as after the clock was set back."""
+def _copy_for_cycle(state: ReceiverState, facts: CycleFacts) -> ReceiverState:
+    """Return a copy without times in the future, as after the clock was set back."""
     at = facts.at
     return replace(
         state,
@@ -151,26 +151,19 @@ def _at_start_of_cycle(state: ReceiverState, facts: CycleFacts) -> ReceiverState
     )
 
 
-def _with_current_problems(
-    receiver: Receiver, former: ReceiverState, problems: Mapping[Problem, str], at: float
-) -> ReceiverState:
-    resolved = {
-        problem
-        for problem in former.inherited - problems.keys()
-        if _is_notified_at_once(receiver, problem)
-    }
-    presumed = (former.presumed & former.notified) | (resolved - former.notified)
+def _note_current_problems(
+    receiver: Receiver, state: ReceiverState, problems: Mapping[Problem, str], at: float
+) -> None:
+    current = {p: text for p, text in problems.items() if receiver.concerns(p.subject.secret)}
+    state.descriptions = current
+    state.since = {problem: state.since.get(problem, at) for problem in current}
+    resolved = {p for p in state.inherited - current.keys() if _is_notified_at_once(receiver, p)}
+    presumed = (state.presumed & state.notified) | (resolved - state.notified)
     # A problem that was only presumed reported has returned, so it may still need a message.
-    recurring = presumed & problems.keys()
-    return replace(
-        former,
-        began=at if former.began is None else former.began,
-        since={problem: former.since.get(problem, at) for problem in problems},
-        descriptions=problems,
-        inherited=(former.inherited & problems.keys()) | recurring,
-        notified=(former.notified | resolved) - recurring,
-        presumed=presumed - recurring,
-    )
+    recurring = presumed.intersection(current)
+    state.inherited = state.inherited.intersection(current) | recurring
+    state.notified = (state.notified | resolved) - recurring
+    state.presumed = presumed - recurring
 
 
 def _is_notified_at_once(receiver: Receiver, problem: Problem) -> bool:
@@ -179,9 +172,7 @@ def _is_notified_at_once(receiver: Receiver, problem: Problem) -> bool:
     return event != Topic.HELD and event in receiver.events
 
 
-def _with_recovery_times(
-    state: ReceiverState, rolling: Collection[str], at: float
-) -> ReceiverState:
+def _note_recoveries(state: ReceiverState, rolling: Collection[str], at: float) -> None:
     """Record the time at which each secret or service with a reported problem has recovered.
 
     A secret in ``rolling`` is still being rolled out, and does not count as recovered yet. The
@@ -191,7 +182,7 @@ def _with_recovery_times(
     If a problem returns before its recovery was reported, the recovery is forgotten.
     """
     present = {problem.subject for problem in state.since}
-    resolved = {
+    state.recovered_at = {
         subject: since for subject, since in state.recovered_at.items() if subject not in present
     }
     for problem in state.notified:
@@ -199,16 +190,14 @@ def _with_recovery_times(
         if subject not in present and (
             problem.affects_all_secrets or subject.secret not in rolling
         ):
-            resolved.setdefault(subject, at)
-    return replace(state, recovered_at=resolved)
+            state.recovered_at.setdefault(subject, at)
 
 
 def _notify_problems(
     receiver: Receiver, state: ReceiverState, facts: CycleFacts
-) -> tuple[list[Message], ReceiverState]:
-    messages: list[Message] = []
+) -> Iterator[Message]:
     at = facts.at
-    notified, sent = set(state.notified), dict(state.sent)
+    reported = {(p.subject.event, p.cause) for p in state.notified & state.since.keys()}
     unreported = sorted(state.since.keys() - state.notified)
     for (event, cause), group in group_by_key(
         ((p.subject.event, p.cause), p) for p in unreported
@@ -217,18 +206,16 @@ def _notify_problems(
             _is_notification_due(receiver, state, p, at) for p in group
         ):
             continue
-        reported = {(p.subject.event, p.cause) for p in state.notified & state.since.keys()}
         if group[0].affects_all_secrets and (event, cause) in reported:
-            notified.update(group)  # the outage is reported already
+            state.notified |= set(group)  # the outage is reported already
             continue
-        if at - sent.get((event, cause), -inf) < receiver.min_interval:
+        if at - state.sent.get((event, cause), -inf) < receiver.min_interval:
             continue
         since = min(state.since[problem] for problem in group)
         descriptions = {problem.subject: state.descriptions[problem] for problem in group}
-        messages.append(problem_message(event, cause, descriptions, since, facts))
-        notified.update(group)
-        sent[event, cause] = at
-    return messages, replace(state, notified=frozenset(notified), sent=sent)
+        yield problem_message(event, cause, descriptions, since, facts)
+        state.notified |= set(group)
+        state.sent[event, cause] = at
 
 
 def _is_notification_due(
@@ -242,21 +229,16 @@ def _is_notification_due(
 
 def _notify_recoveries(
     receiver: Receiver, state: ReceiverState, facts: CycleFacts
-) -> tuple[list[Message], ReceiverState]:
+) -> Iterator[Message]:
     causes = _recoveries_to_report_now(receiver, state, facts.at) if state.recovered_at else {}
     if not (causes or state.partly_recovered):
-        return [], state
-    resolved = {
-        subject: since for subject, since in state.recovered_at.items() if subject not in causes
-    }
-    notified = frozenset(problem for problem in state.notified if problem.subject not in causes)
-    unresolved = _subjects_with_open_incident(receiver, replace(state, notified=notified))
-    state = replace(
-        state, recovered_at=resolved, notified=notified, partly_recovered=bool(unresolved)
-    )
-    if Topic.RECOVERED not in receiver.events or (unresolved and not causes):
-        return [], state
-    return [recovery_message(causes, facts.at, facts.instance, unresolved)], state
+        return
+    state.recovered_at = {key: at for key, at in state.recovered_at.items() if key not in causes}
+    state.notified = frozenset(p for p in state.notified if p.subject not in causes)
+    unresolved = _subjects_with_open_incident(receiver, state)
+    state.partly_recovered = bool(unresolved)
+    if Topic.RECOVERED in receiver.events and (causes or not unresolved):
+        yield recovery_message(causes, facts.at, facts.instance, unresolved)
 
 
 def _subjects_with_open_incident(receiver: Receiver, state: ReceiverState) -> set[ProblemSubject]:
@@ -298,28 +280,24 @@ def _recoveries_to_report_now(
 
 def _notify_one_off_events(
     receiver: Receiver, state: ReceiverState, facts: CycleFacts
-) -> tuple[list[Message], ReceiverState]:
+) -> Iterator[Message]:
     # Only the latest event of each kind and secret is kept, so that unsent ones cannot pile up.
     latest = {
         (each.event, each.secret): each
         for each in (*state.pending_events, *facts.one_off_events)
         if each.event in receiver.events and receiver.concerns(each.secret)
     }
-    messages: list[Message] = []
-    waiting: list[OneOffEvent] = []
-    sent = dict(state.sent)
+    state.pending_events = ()
     groups = group_by_key(((h.event, h.cause), h) for h in latest.values())
     for (event, cause), group in groups.items():
-        if facts.at - sent.get((event, cause), -inf) < receiver.min_interval:
-            waiting += group
+        if facts.at - state.sent.get((event, cause), -inf) < receiver.min_interval:
+            state.pending_events += group
             continue
         descriptions = {one_off_event.secret: one_off_event.message for one_off_event in group}
-        messages.append(event_message(event, cause, descriptions, facts.at, facts.instance))
-        sent[event, cause] = facts.at
+        yield event_message(event, cause, descriptions, facts.at, facts.instance)
+        state.sent[event, cause] = facts.at
         if event == Topic.LEASE_DANGER:
             # It counts as a reported problem, so that a *recovered* message follows later.
-            opened = {Problem(ProblemSubject(event, each.secret, ""), cause) for each in group}
-            subjects = {problem.subject for problem in opened}
-            resolved = {key: at for key, at in state.recovered_at.items() if key not in subjects}
-            state = replace(state, notified=state.notified | opened, recovered_at=resolved)
-    return messages, replace(state, pending_events=tuple(waiting), sent=sent)
+            for subject in (ProblemSubject(event, each.secret, "") for each in group):
+                state.notified |= {Problem(subject, cause)}
+                state.recovered_at.pop(subject, None)
