@@ -217,16 +217,10 @@ def subjects_of(action: Action, instance: str, view: SwarmView | None) -> tuple[
         case MintGeneration():
             identity = Identity(action.source, ROLE_PATH_CREATED, action.version, ROLE_PATH_CREATED)
             return (_subject_of_new_version(action, instance, identity),)
-        case TendGeneration() | RemoveSecret():
-            return (_subject_of_action_on_version(action, versions.get(action.secret_id)),)
-        case Annotate():
-            if adopted := action.adopted_identity:
-                return (_subject_of_new_version(action, instance, adopted),)
-            return (
-                _subject_of_action_on_version(
-                    action, versions.get(action.secret_id), _service_name(action.service_id, view)
-                ),
-            )
+        case Annotate(adopted_identity=Identity() as adopted):
+            return (_subject_of_new_version(action, instance, adopted),)
+        case TendGeneration() | RemoveSecret() | Annotate():
+            return (_subject_of_action_on_version(action, view),)
         case RollService():
             return _subjects_of_service_update(action, versions)
         case WakeUpdater():
@@ -251,15 +245,14 @@ def _subject_of_new_version(
 
 
 def _subject_of_action_on_version(
-    action: TendGeneration | RemoveSecret | Annotate,
-    version: SecretVersion | None,
-    service: str = "",
+    action: TendGeneration | RemoveSecret | Annotate, view: SwarmView | None
 ) -> ActionSubject:
-    if version is None:
-        return ActionSubject(
-            secret=action.secret, service=service, docker_secret=action.docker_name
-        )
-    return _version_subject(version, service)
+    service_id = action.service_id if isinstance(action, Annotate) else ""
+    service = view.service_by_id.get(service_id) if view else None
+    name = service.name if service else ""
+    if view and (version := view.version_by_id.get(action.secret_id)):
+        return _version_subject(version, name)
+    return ActionSubject(secret=action.secret, service=name, docker_secret=action.docker_name)
 
 
 def _version_subject(version: SecretVersion, service: str) -> ActionSubject:
@@ -270,11 +263,6 @@ def _version_subject(version: SecretVersion, service: str) -> ActionSubject:
         rotation=version.rotation,
         docker_secret=version.docker_name,
     )
-
-
-def _service_name(service_id: str, view: SwarmView | None) -> str:
-    service = view.service_by_id.get(service_id) if view else None
-    return service.name if service else ""
 
 
 def _subjects_of_service_update(

@@ -5,7 +5,8 @@ A change of many secrets at once, as when Vault becomes unavailable, is one line
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Any
 
 from bridge.errors import SwarmError
 from bridge.model.cycle.conditions import Condition, Hold
@@ -83,7 +84,11 @@ class StateLog:
         refused = {(name, str(refusal.reason)) for name, refusal in plan.refusals.items()}
         # A refused request that is being retried keeps its hold until the retry has a result.
         retrying = {key for key in self._held if (key[0], key[2]) in refused}
-        self._log_lifted_holds(sorted(self._held - holds.keys() - retrying))
+        lifted = [
+            {"event": Event.NO_LONGER_HELD, "reason": reason, **self._fields(secret, service)}
+            for secret, service, reason in sorted(self._held - holds.keys() - retrying)
+        ]
+        _log_each_or_count(self._log.info, lifted)
         self._held = set(holds) | retrying
 
     def _forget_removed_secrets(self, conditions: Collection[Condition]) -> None:
@@ -97,14 +102,6 @@ class StateLog:
             del self._logged[name]
             self._states.pop(name, None)
 
-    def _log_lifted_holds(self, lifted: Iterable[_Key]) -> None:
-        for reason, group in sorted(group_by_key((key[2], key) for key in lifted).items()):
-            if _is_logged_as_one_summary(reason, len(group)):
-                self._log.info(Event.NO_LONGER_HELD, reason=reason, count=len(group))
-                continue
-            for secret, service, _ in group:
-                self._log.info(Event.NO_LONGER_HELD, reason=reason, **self._fields(secret, service))
-
     def _fields(self, secret: str, service: str = "") -> dict[str, str]:
         fields = {"secret": secret, "service": service, "rotation": self._rotations.get(secret, "")}
         return {key: value for key, value in fields.items() if value}
@@ -113,43 +110,22 @@ class StateLog:
         self, holds: Mapping[_Key, Hold], logged: Collection[_Key], events: Mapping[Reason, Event]
     ) -> None:
         """Log each hold or warning that is not ``logged`` yet, by default as ``HELD``."""
-        new = group_by_key((hold.reason, hold) for key, hold in holds.items() if key not in logged)
-        for reason, group in sorted(new.items()):
-            event = events.get(reason, Event.HELD)
-            if _is_logged_as_one_summary(reason, len(group)):
-                self._log.warning(
-                    event, reason=str(reason), count=len(group), message=group[0].message
-                )
-                continue
-            for hold in group:
-                self._log.warning(
-                    event,
-                    reason=str(reason),
-                    message=hold.message,
-                    **self._fields(hold.secret, hold.service),
-                )
-
-    def _log_changed_states(self, changed: Iterable[Condition]) -> None:
-        alike = group_by_key(((str(c.state), str(c.reason)), c) for c in changed)
-        for (state, reason), group in sorted(alike.items()):
-            if len(group) > MAX_SIMILAR_LINES:
-                self._log.info(Event.STATE, count=len(group), state=state, reason=reason)
-                continue
-            for condition in group:
-                self._log.info(
-                    Event.STATE,
-                    state=state,
-                    reason=reason,
-                    vault_version=condition.vault_version,
-                    running_version=condition.running_version,
-                    **self._fields(condition.name),
-                    **({"message": condition.message} if condition.message else {}),
-                )
+        lines = [
+            {
+                "event": events.get(hold.reason, Event.HELD),
+                "reason": str(hold.reason),
+                "message": hold.message,
+                **self._fields(hold.secret, hold.service),
+            }
+            for key, hold in holds.items()
+            if key not in logged
+        ]
+        _log_each_or_count(self._log.warning, lines, also_in_count="message")
 
     def _log_states(
         self, conditions: Iterable[Condition], holds: Collection[tuple[str, str]]
     ) -> None:
-        changed: list[Condition] = []
+        lines = []
         for condition in conditions:
             if self._logged.get(condition.name) is condition:
                 continue  # the cycle has reused the condition, so nothing has changed
@@ -162,17 +138,34 @@ class StateLog:
             self._logged[condition.name] = condition
             rolling = condition.state == State.ROLLING
             state = (str(condition.state), "" if rolling else str(condition.reason))
-            if condition.reason in _TRANSIENT:
-                continue
-            if self._states.get(condition.name) != state:
+            if condition.reason not in _TRANSIENT and self._states.get(condition.name) != state:
                 self._states[condition.name] = state
-                changed.append(condition)
-        self._log_changed_states(changed)
+                lines.append(
+                    {
+                        "event": Event.STATE,
+                        "state": str(condition.state),
+                        "reason": str(condition.reason),
+                        "vault_version": condition.vault_version,
+                        "running_version": condition.running_version,
+                        **self._fields(condition.name),
+                        **({"message": condition.message} if condition.message else {}),
+                    }
+                )
+        _log_each_or_count(self._log.info, lines, also_in_count="state")
 
 
-def _is_logged_as_one_summary(reason: str, count: int) -> bool:
-    """Return whether ``count`` events with one reason are logged as a single summary line."""
-    return count > (1 if reason in VAULT_UNAVAILABLE else MAX_SIMILAR_LINES)
+def _log_each_or_count(
+    log: Callable[..., object], lines: Iterable[Mapping[str, Any]], also_in_count: str = ""
+) -> None:
+    """Log lines, given by their fields. Many with one state and reason become one with a count."""
+    alike = group_by_key(((line.get("state", ""), line["reason"]), line) for line in lines)
+    for (_, reason), group in sorted(alike.items()):
+        if len(group) > (1 if reason in VAULT_UNAVAILABLE else MAX_SIMILAR_LINES):
+            shared = {k: v for k, v in group[0].items() if k in ("event", "reason", also_in_count)}
+            log(**shared, count=len(group))
+        else:
+            for line in group:
+                log(**line)
 
 
 class LifecycleLog:
