@@ -65,7 +65,7 @@ def apply_to_vault(
         token = environment.operator_token(vault.address)
     with (
         _open_credential_store(configuration, answers, given) as store,
-        environment.suggest_network_option_on_error(vault, answers),
+        environment.suggest_options_on_error(vault, answers),
         open_vault_setup(
             configuration, token, store, answers.ca, force=given.force, connection=vault
         ) as grant,

@@ -202,16 +202,19 @@ def vault_settings_for_operator(
 
 
 @contextmanager
-def suggest_network_option_on_error(vault: VaultSettings, answers: Answers) -> Iterator[None]:
-    """Add to the advice to correct ``vault.address``, which may be right inside the swarm."""
+def suggest_options_on_error(vault: VaultSettings, answers: Answers) -> Iterator[None]:
+    """Advise the options of `init` where an error names a key of the configuration."""
     try:
         yield
     except VaultUnreachable as error:
-        if error.setting != "address" or not answers.stack:
-            raise
-        if vault.address.rstrip("/") != answers.address.rstrip("/"):
+        is_same_address = vault.address.rstrip("/") == answers.address.rstrip("/")
+        if error.setting == "ca_file":
+            error.hint = "give the file of its CA with --ca"
+            if answers.ca:
+                error.hint += f"; {answers.ca} does not hold that CA"
+        elif error.setting == "address" and not is_same_address:
             error.hint += ". With --network, `init` takes that address from $VAULT_ADDR"
-        else:
+        elif error.setting == "address" and answers.stack:
             error.hint += (
                 ". If Vault is a service of the swarm, name its network with --network, and set"
                 " $VAULT_ADDR to its published port"

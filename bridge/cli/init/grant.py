@@ -21,7 +21,7 @@ from bridge.cli.shared import unreadable_as_usage_error
 from bridge.cli.wait.environment import with_sudo_hint
 from bridge.config import Configuration
 from bridge.config.kv_mounts import kv_mounts
-from bridge.errors import AnswerLost, BridgeError, Exit, VaultRefused, VaultUnreachable
+from bridge.errors import AnswerLost, BridgeError, Exit, VaultRefused
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
@@ -218,7 +218,7 @@ def open_vault_setup(
     """
     vault = configuration.settings.vault
     role = login_role_path(vault) if vault.auth.secret_id else ""
-    with _suggest_ca_option_on_error(ca), closing(VaultAdminClient(connection, token)) as admin:
+    with closing(VaultAdminClient(connection, token)) as admin:
         wanted = setup_writes(configuration.desired, vault)
         new, existing, unreadable = _compare_with_vault(admin, wanted)
         missing = _credential_parts_to_write(admin, role, store, force=force) if role else ()
@@ -258,19 +258,6 @@ def _refuse_to_overwrite(grant: PendingVaultSetup) -> None:
         hint="if another bridge uses it, choose another `instance`. Otherwise"
         " overwrite it with --force. Nothing was written",
     )
-
-
-@contextmanager
-def _suggest_ca_option_on_error(ca: str) -> Iterator[None]:
-    """Replace the advice to set ``vault.ca_file``: `init` takes the CA only from ``--ca``."""
-    try:
-        yield
-    except VaultUnreachable as error:
-        if error.setting == "ca_file":
-            error.hint = "give the file of its CA with --ca"
-            if ca:
-                error.hint += f"; {ca} does not hold that CA"
-        raise
 
 
 def _compare_with_vault(
