@@ -15,8 +15,7 @@ from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.observe.vault.requests import PERIOD, read_kv_version_metadata
 from bridge.publish.http_files import Token, UnusableHttpServerFile, server_context
 from bridge.report.policy.rules import signing_rules
-from bridge.report.vault_status.requests import request_reader_rules
-from bridge.report.vault_status.rules import status_writer_rules
+from bridge.report.vault_status.rules import request_reader_rules, status_writer_rules
 from bridge.servers.receiver import url_warnings
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import mount_and_engine_type_of

@@ -11,8 +11,12 @@ from bridge.model.configuration.settings import CUSTODY, PIPELINE, VaultSettings
 from bridge.model.vault.policy_rule import CAPABILITIES, Rule
 from bridge.model.versions.source import Source
 from bridge.report.policy.hcl import VaultWrite, policy_text, split_into_policies
-from bridge.report.vault_status.requests import request_reader_rules, requester_rules
-from bridge.report.vault_status.rules import status_reader_rules, status_writer_rules
+from bridge.report.vault_status.rules import (
+    request_reader_rules,
+    requester_rules,
+    status_reader_rules,
+    status_writer_rules,
+)
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import group_into_read_units
 

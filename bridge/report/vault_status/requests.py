@@ -1,17 +1,12 @@
-"""Builds the status document ``requests``, which has the answers to requests written to Vault.
-
-The module also has the policy rules for reading and for writing those requests.
-"""
+"""Builds the status document ``requests``, which answers the requests written to Vault."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bridge.model.configuration.settings import VaultSettings
 from bridge.model.stored.vault_requests import OLD_ANSWER_SECONDS, RequestAnswer
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
-from bridge.model.vault.policy_rule import Rule
 
 REQUESTS = "requests"
 
@@ -79,35 +74,3 @@ def answer_line(answer: RequestAnswer) -> str:
     details = ", by ".join(filter(None, (answer.request, answer.by)))
     subject = f"Request {answer.version}" + (f" ({details})" if details else "")
     return f"{subject} is {answer.result}: {answer.message}"
-
-
-def request_reader_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the policy rules that let the bridge read requests, but not write them."""
-    if vault.requests is None:
-        return ()
-    mount, path = vault.requests.mount, vault.requests.path(instance)
-    return (
-        Rule(f"{mount}/metadata/{path}", ("read",), "see new requests"),
-        Rule(f"{mount}/data/{path}", ("read",), "read the requests"),
-    )
-
-
-def requester_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
-    """Return the policy rules for people who may write requests.
-
-    They may not read the path, since somebody else may have written a secret value there by
-    mistake.
-    """
-    if vault.requests is None:
-        return ()
-    mount, path = vault.requests.mount, vault.requests.path(instance)
-    rules = [
-        Rule(f"{mount}/data/{path}", ("create", "update"), "approve, pause, resume and retry"),
-        Rule(
-            f"{mount}/destroy/{path}", ("update",), "optional: destroy a value written by mistake"
-        ),
-    ]
-    if status := vault.status:
-        answers = f"{status.mount}/data/{status.prefix}/{instance}/{REQUESTS}"
-        rules.append(Rule(answers, ("read",), "read the answers"))
-    return tuple(rules)

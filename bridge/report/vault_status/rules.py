@@ -1,4 +1,4 @@
-"""The policy rules for writing the status in Vault, and for reading it."""
+"""The policy rules for writing and for reading the status and operators' requests in Vault."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import StatusSettings, VaultSettings
 from bridge.model.vault.policy_rule import Rule
 from bridge.report.vault_status.documents import HEARTBEAT, INDEX
+from bridge.report.vault_status.requests import REQUESTS
 from bridge.sources.kv.source import KvPath, KvPrefix
 
 
@@ -92,3 +93,35 @@ def _metadata_paths(desired: Desired, *, requests: bool) -> dict[str, bool]:
         f"{tree.folder.mount}/metadata/{tree.folder.vault_path}*": True for tree in desired.trees
     }
     return trees | {f"{s.mount}/metadata/{s.path}": False for s in sources if isinstance(s, KvPath)}
+
+
+def request_reader_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return the policy rules that let the bridge read requests, but not write them."""
+    if vault.requests is None:
+        return ()
+    mount, path = vault.requests.mount, vault.requests.path(instance)
+    return (
+        Rule(f"{mount}/metadata/{path}", ("read",), "see new requests"),
+        Rule(f"{mount}/data/{path}", ("read",), "read the requests"),
+    )
+
+
+def requester_rules(instance: str, vault: VaultSettings) -> tuple[Rule, ...]:
+    """Return the policy rules for people who may write requests.
+
+    They may not read the path, since somebody else may have written a secret value there by
+    mistake.
+    """
+    if vault.requests is None:
+        return ()
+    mount, path = vault.requests.mount, vault.requests.path(instance)
+    rules = [
+        Rule(f"{mount}/data/{path}", ("create", "update"), "approve, pause, resume and retry"),
+        Rule(
+            f"{mount}/destroy/{path}", ("update",), "optional: destroy a value written by mistake"
+        ),
+    ]
+    if status := vault.status:
+        answers = f"{status.mount}/data/{status.prefix}/{instance}/{REQUESTS}"
+        rules.append(Rule(answers, ("read",), "read the answers"))
+    return tuple(rules)
