@@ -42,8 +42,7 @@ def run(options: Options) -> None:
     from bridge.loop.outage import LastSwarmRead
     from bridge.model.reporting.vitals import health_status
     from bridge.operate.daemon_client import snapshot_for_command
-    from bridge.publish import SinkDispatcher
-    from bridge.publish.sinks import create_sinks
+    from bridge.publish import SinkDispatcher, notifications, web
     from bridge.publish.vault_status import VaultStatusSink
     from bridge.servers.rechecks import PeriodicLoginChecks
     from bridge.servers.vault import Vault
@@ -62,9 +61,8 @@ def run(options: Options) -> None:
     vault = Vault(configuration.settings.vault)
     heartbeat = Heartbeat()
     status = VaultStatusSink(lambda: vault, log)
-    publishing = SinkDispatcher(
-        (*create_sinks(heartbeat, log), status, *([screen] if screen else [])), log
-    )
+    sinks = web.HttpSink(heartbeat, log), notifications.NotificationSink(log), status
+    publishing = SinkDispatcher((*sinks, screen) if screen else sinks, log)
     sighup, pending_evidence = _SighupHandler(), PendingEvidence()
     last_swarm_read, rechecks = LastSwarmRead(), PeriodicLoginChecks()  # both outlive a reload
     while True:

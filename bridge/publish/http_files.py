@@ -71,14 +71,11 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     try:
         context.load_cert_chain(cert_file, key_file, password=_reject_encrypted_key)
-    except FileNotFoundError:
-        missing = next(
-            (name for name in (cert_file, key_file) if not Path(name).exists()), cert_file
-        )
-        raise UnusableHttpServerFile(f"{missing} is not there", hint=_TLS_HINT) from None
-    except PermissionError:
-        unreadable = cert_file if not os.access(cert_file, os.R_OK) else key_file
-        raise UnusableHttpServerFile(f"{unreadable} may not be read", hint=_TLS_HINT) from None
+    except (FileNotFoundError, PermissionError) as error:
+        file = key_file if os.access(cert_file, os.R_OK) else cert_file
+        raise UnusableHttpServerFile(
+            f"cannot read {file} ({error.strerror})", hint=_TLS_HINT
+        ) from None
     except (OSError, ValueError) as error:
         reason = getattr(error, "reason", None) or type(error).__name__
         raise UnusableHttpServerFile(

@@ -23,7 +23,7 @@ from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
 from bridge.report.notifications.problems import cycle_facts
 from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, ReceiverState, messages_of
-from bridge.runtime.counters import Counters, NotificationOutcome
+from bridge.runtime.counters import NOTIFICATIONS, Counters, NotificationOutcome
 from bridge.runtime.logs import Log, describe_traceback
 from bridge.servers.receiver import send
 
@@ -165,7 +165,10 @@ class NotificationSink:
     name = "notifications"
 
     def __init__(
-        self, log: Log, counts: Counters[NotificationOutcome], deliver: Deliver = send
+        self,
+        log: Log,
+        counts: Counters[NotificationOutcome] = NOTIFICATIONS,
+        deliver: Deliver = send,
     ) -> None:
         self._log = log
         self._counts = counts

@@ -109,9 +109,10 @@ def test_plan_imports_the_sdks(config: str) -> None:
 _CONFIGURE_SINKS = """\
 import sys
 from bridge.config import load
-from bridge.publish.sinks import create_sinks
+from bridge.publish.notifications import NotificationSink
+from bridge.publish.web import HttpSink
 from bridge.health.heartbeat import Heartbeat
-for sink in create_sinks(Heartbeat(), None):
+for sink in (HttpSink(Heartbeat(), None), NotificationSink(None)):
     sink.configure(load(sys.argv[1], {}))
 print(*sorted({name.partition(".")[0] for name in sys.modules}))
 """

@@ -4,6 +4,7 @@ That today's bridge still writes every released field is checked in ``test_relea
 """
 
 import json
+from dataclasses import asdict
 from pathlib import Path
 
 import pytest
@@ -21,7 +22,6 @@ from bridge.report.vault_status.documents import (
     SecretStatus,
     Version,
     parse_status_document,
-    stored_form,
 )
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus
 from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait_verdicts
@@ -82,7 +82,7 @@ def test_a_document_parses_whole(release, path):
     data = RECORDS[release]["documents"][path]
     document = parse_status_document(kind_of(path), data)
     assert document is not None
-    assert set(leaves(unpacked(data))) - set(leaves(stored_form(document))) == set()
+    assert set(leaves(unpacked(data))) - set(leaves(asdict(document))) == set()
 
 
 @pytest.mark.parametrize("case", ANSWERS, ids=question)

@@ -40,7 +40,6 @@ from bridge.report.vault_status.documents import (
     TriggerEntry,
     pack_as_string,
     parse_status_document,
-    stored_form,
 )
 from bridge.report.vault_status.projection import StatusDocumentBuilder, StatusDocuments
 from bridge.report.vault_status.requests import RequestsStatus
@@ -366,7 +365,7 @@ class StatusWriter:
             return self._store.write(
                 path, pack_as_string({"pages": document.pages, "rows": rows}), cas
             )
-        data = stored_form(document)
+        data = asdict(document)
         with suppress(JsonLimitExceeded):  # plain if possible, for people
             return self._store.write(path, data, cas)
         return self._store.write(path, pack_as_string(data), cas)

@@ -10,7 +10,7 @@ again.
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, dataclass, field, is_dataclass
+from dataclasses import dataclass, field, is_dataclass
 from functools import cache
 from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
 
@@ -393,11 +393,6 @@ def pack_as_string(data: object) -> dict[str, str]:
     Vault's audit log stores a hash for each.
     """
     return {_PACKED: json.dumps(data, separators=(",", ":"))}
-
-
-def stored_form(document: Any) -> dict[str, Any]:
-    """Return a document's fields under the keys that Vault stores."""
-    return asdict(document)
 
 
 def parse_status_document(kind: type[_T], data: object) -> _T | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import asdict
 
 import pytest
 
@@ -12,7 +13,6 @@ from bridge.report.vault_status.documents import (
     Index,
     VersionOutcome,
     parse_status_document,
-    stored_form,
 )
 
 OUTCOME = VersionOutcome(
@@ -23,7 +23,7 @@ OUTCOME = VersionOutcome(
     fields=FieldChanges(replaced=("password",)),
     freed=(FreedValue("v1", "db_v1", None),),
 )
-STORED = json.loads(json.dumps(stored_form(OUTCOME)))
+STORED = json.loads(json.dumps(asdict(OUTCOME)))
 
 
 def test_a_document_is_read_as_it_was_written_and_a_later_releases_key_is_ignored():
