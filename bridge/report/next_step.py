@@ -9,7 +9,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from bridge.decide.status.advice import (
-    advice_for_unchecked_credential,
     advice_for_unconfirmed_users,
     advice_steps_for,
 )
@@ -73,12 +72,8 @@ def without_lease_ids(condition: Condition) -> Condition:
     return replace(condition, unrevoked=unrevoked) if unrevoked else condition
 
 
-def affected_services(condition: Condition) -> list[str]:
-    """Return the names of the services that the root cause of a secret's state applies to."""
-    return _services_affected_by(condition, condition.root_reason)
-
-
-def _services_affected_by(condition: Condition, cause: Reason) -> list[str]:
+def services_affected_by(condition: Condition, cause: Reason) -> list[str]:
+    """Return the names of a secret's services that have the reason ``cause``."""
     names = []
     for service in condition.services:
         reasons = [service.reason]
@@ -94,7 +89,7 @@ def sole_affected_service(condition: Condition, cause: Reason) -> str:
 
     The result is empty if no service has that reason, or if several have it.
     """
-    names = _services_affected_by(condition, cause)
+    names = services_affected_by(condition, cause)
     return names[0] if len(names) == 1 else ""
 
 
@@ -109,14 +104,6 @@ def with_credential_expiry_sentence(step: str, condition: Condition) -> str:
     if step and condition.deadline is not None:
         return f"{step}. The credential in use expires at {timestamp(condition.deadline)}"
     return step
-
-
-def step_for_unchecked_credential(condition: Condition, *, name: str = "") -> str:
-    """Return how to get a credential tested that the configured ``precheck`` is not testing.
-
-    The result is empty if there is nothing to do.
-    """
-    return format_steps(advice_for_unchecked_credential(condition), name or condition.name)
 
 
 def remedy(

@@ -108,27 +108,6 @@ def case_specific_advice(
     return tuple(dict.fromkeys(cases))
 
 
-def _why_new_content_is_refused(secret: str, holds: Iterable[Hold]) -> Reason | None:
-    """Return the reason why the content of a secret's new version is refused; None if it is not.
-
-    An operator may write a corrected value after a failure, and misspell a field. Without this
-    reason, the status would only repeat the advice to write a corrected value.
-    """
-    reasons = (hold.reason for hold in holds if hold.secret == secret and not hold.service)
-    return next((reason for reason in reasons if reason.family == ReasonFamily.CONTENT), None)
-
-
-def with_refused_content_as_cause(condition: Condition, holds: Iterable[Hold]) -> Condition:
-    """Return a ``Degraded`` condition with its cause set, if the secret's new value was refused.
-
-    ``holds`` shows whether the value was refused. A condition that has a cause already is returned
-    unchanged. Commands call this when they have found holds that are not in the plan.
-    """
-    if condition.state != State.DEGRADED or condition.cause:
-        return condition
-    return replace(condition, cause=_why_new_content_is_refused(condition.name, holds))
-
-
 def unrevoked_credentials(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[UnrevokedCredential]:
     """Yield the credentials whose revocation has failed."""
     for hold in holds:
@@ -249,19 +228,19 @@ def _possible_root_causes(
     if row.target and shown.state in (State.HELD, State.DEGRADED):
         yield _why_services_lack_working_value(row, findings, context)
     # Another problem that needs an operator comes before a failed revocation. A pause does not.
-    if shown.reason == Reason.REVOCATION_FAILED or shown.reason in NO_ALERT_REASONS:
-        holds = (
-            h for h in row.holds_except_routine_waits() if h.reason == Reason.REVOCATION_FAILED
-        )
-        if hold := next(holds, None):
-            yield hold.cause if hold.cause == Reason.PERMISSION_DENIED else hold.reason
+    hold = row.lasting_hold(Reason.REVOCATION_FAILED)
+    if hold and (shown.reason == hold.reason or shown.reason in NO_ALERT_REASONS):
+        yield hold.cause if hold.cause == Reason.PERMISSION_DENIED else hold.reason
     if _unmanaged_alias_notice(row, shown):
         yield Reason.ALIAS_UNMANAGED
     if _notices_of_stale_deploys_being_repaired(row, shown):
         yield Reason.STALE_DEPLOY
     yield _why_credential_expires(row, findings)
     if shown.state == State.DEGRADED:
-        yield _why_new_content_is_refused(row.name, row.holds_except_routine_waits())
+        # A corrected value may have a misspelt field. The status must then say more than to write
+        # a corrected value.
+        reasons = (hold.reason for hold in row.holds_except_routine_waits() if not hold.service)
+        yield from (reason for reason in reasons if reason.family == ReasonFamily.CONTENT)
 
 
 def with_causes_in_message(message: str, row: StatusRow, shown: StatusFinding) -> str:
@@ -319,7 +298,7 @@ def _why_services_lack_working_value(
     if has_lost_credential(row.deadlines) or shown.reason == Reason.LEASE_ENDING:
         if inner not in (None, Reason.WINDOW_CLOSED):
             return inner
-        alarm = _first_hold_about_expiring_credential(row)
+        alarm = row.lasting_hold(Reason.LEASE_ENDING)
         if alarm and alarm.cause:
             return alarm.cause
     if shown.reason == Reason.SERVICE_UNHEALTHY:
@@ -336,12 +315,6 @@ def _why_tasks_fail(row: StatusRow) -> Reason | None:
         if service.is_broken_until_updated or hold.reason == Reason.RELEASE_FAILED:
             return hold.reason
     return Reason.LEASE_VANISHED if row.has_service_with_lost_credential() else None
-
-
-def _first_hold_about_expiring_credential(row: StatusRow) -> Hold | None:
-    return next(
-        (h for h in row.holds_except_routine_waits() if h.reason == Reason.LEASE_ENDING), None
-    )
 
 
 def _why_credential_expires(row: StatusRow, findings: SecretFindings) -> Reason | None:
@@ -369,7 +342,7 @@ def expiry_if_replacement_is_held(row: StatusRow, context: Context) -> float | N
         # An outage of Vault has one line for all secrets, which names the first expiry.
         and obstacle.reason.family != ReasonFamily.VAULT_AWAY
     )
-    if row.target is None or _first_hold_about_expiring_credential(row) or lasts_until_expiry:
+    if row.target is None or row.lasting_hold(Reason.LEASE_ENDING) or lasts_until_expiry:
         return earliest_credential_expiry(row.deadlines, context)
     return None
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import lru_cache
 
 from bridge.decide.context import Context
@@ -23,7 +24,7 @@ from bridge.decide.versions.content_age import oldest_running_content_date, olde
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import freed_fields
 from bridge.model.cycle.actions import MintGeneration
-from bridge.model.cycle.conditions import Condition, ServiceCondition, ServiceFailure
+from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.findings import StatusFinding, outranked_findings, top_ranked
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason, State
@@ -269,7 +270,7 @@ def _task_counts(
 
 def _failure_not_shown_in_status(
     service_row: ServiceOfSecret, shown: StatusFinding, status: RolloutStatus | None
-) -> ServiceFailure | None:
+) -> StatusFinding | None:
     """Return a service's failure if its status shows something else, such as a running update.
 
     The result is None if the service has not failed, or if its status is ``Degraded`` anyway.
@@ -277,10 +278,15 @@ def _failure_not_shown_in_status(
     if shown.state == State.DEGRADED:
         return None
     if status and shown.secret in status.failures:
-        return ServiceFailure(status.failures[shown.secret], "it has to leave a failed version")
+        return replace(
+            shown,
+            state=State.DEGRADED,
+            reason=status.failures[shown.secret],
+            message="it has to leave a failed version",
+        )
     for finding in outranked_findings(service_row.findings, shown):
         if finding.state == State.DEGRADED and finding.reason == Reason.SERVICE_UNHEALTHY:
-            return ServiceFailure(finding.reason, finding.message)
+            return finding
     return None
 
 

@@ -93,6 +93,10 @@ class StatusRow:
         """
         return [hold for hold in self.holds if not hold.waits]
 
+    def lasting_hold(self, reason: Reason) -> Hold | None:
+        """Return the first hold with a reason that is no routine wait; None if there is none."""
+        return next((hold for hold in self.holds if hold.reason == reason and not hold.waits), None)
+
     def holds_on_failing_services(self) -> list[tuple[ServiceOfSecret, Hold]]:
         """Return ``(service, hold)`` for each hold that keeps a failing service from its update.
 

@@ -64,14 +64,6 @@ class Hold:
         )
 
 
-@dataclass(frozen=True, slots=True)
-class ServiceFailure:
-    """The reason and message for a service that fails, by itself or because of a version."""
-
-    reason: Reason
-    message: str
-
-
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceCondition:
     """The state of one service with regard to one secret.
@@ -103,7 +95,7 @@ class ServiceCondition:
     is_named: bool = False
     steps: Steps = ()
     outranked: tuple[StatusFinding, ...] = ()
-    hidden_failure: ServiceFailure | None = None
+    hidden_failure: StatusFinding | None = None
     version_name: VersionName | None = None
 
     @property
@@ -112,15 +104,13 @@ class ServiceCondition:
         return short_name(self.version_name, self.version)
 
     @property
-    def failure(self) -> ServiceFailure | None:
-        """The service's failure; None if the service does not fail.
+    def failure(self) -> ServiceCondition | StatusFinding | None:
+        """The record with the reason and message of the service's failure; None if it has none.
 
         Outputs must use this property to find failing services, since ``state`` may show an update
         or a hold instead.
         """
-        if self.state == State.DEGRADED:
-            return ServiceFailure(self.reason, self.message)
-        return self.hidden_failure
+        return self if self.state == State.DEGRADED else self.hidden_failure
 
     @property
     def message_with_name(self) -> str:

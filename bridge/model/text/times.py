@@ -71,6 +71,16 @@ def rounded_duration_text(seconds: float) -> str:
     return f"{seconds // UNITS[unit]:.0f}{unit}"
 
 
+def two_unit_duration(seconds: float) -> str:
+    """Format a duration in its largest unit and the next: ``3m 20s``, ``12d 4h``, ``45s``."""
+    left = max(0, round(seconds))
+    for unit, smaller in (("d", "h"), ("h", "m"), ("m", "s")):
+        if left >= UNITS[unit]:
+            rest = left % UNITS[unit] // UNITS[smaller]
+            return rounded_duration_text(left) + (f" {rest:.0f}{smaller}" if rest else "")
+    return f"{left}s"
+
+
 def duration_text(seconds: float) -> str:
     """Format a duration in the largest unit that divides it evenly."""
     if seconds < 1:

@@ -54,6 +54,15 @@ class BridgeState:
             return self.vitals.trouble
         return self.report.error if self.report else ""
 
+    @property
+    def role(self) -> str:
+        """Whether the bridge "starts", "waits" for the swarm, "leads" or "stands by"."""
+        if self.report is None:
+            return "starts"
+        if self.cycle_error:
+            return "waits"
+        return "leads" if self.report.leads else "stands by"
+
 
 @dataclass(frozen=True, slots=True)
 class HttpResponse:

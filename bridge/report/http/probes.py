@@ -11,6 +11,7 @@ from bridge.model.reporting.outage import describe_outage
 from bridge.model.reporting.vitals import (
     health_status,
     is_first_read_pending,
+    vault_outage,
     vault_problem_message,
 )
 from bridge.model.text.times import timestamp
@@ -57,16 +58,14 @@ def readyz(bridge_state: BridgeState) -> HttpResponse:
     reasons = list(_unready_reasons(bridge_state))
     notes = []
     report = bridge_state.last_report
-    if report is not None and report.world is not None and not _awaits_first_vault_read(report):
+    if report and report.world and vault_outage(report.world.vault):
         # Only a note: neither a restart nor another bridge would solve a problem of Vault.
-        vault_error = vault_problem_message(report.world.vault)
-        if vault_error:
-            notes.append(vault_error)
+        notes.append(vault_problem_message(report.world.vault))
     if outage := bridge_state.vitals.outage:
         notes.append(describe_outage(outage))
     document = {
         "ready": not reasons,
-        "role": _leadership_text(bridge_state),
+        "role": bridge_state.role,
         "reasons": reasons,
         "notes": notes,
     }
@@ -76,7 +75,7 @@ def readyz(bridge_state: BridgeState) -> HttpResponse:
 def leader(bridge_state: BridgeState) -> HttpResponse:
     """Report only whether this bridge leads and works, for the health check of a load balancer."""
     leads = (
-        _leadership_text(bridge_state) == "leads"
+        bridge_state.role == "leads"
         and health_status(bridge_state.vitals, bridge_state.age).healthy
     )
     return HttpResponse.of_text("yes" if leads else "no", 200 if leads else UNAVAILABLE)
@@ -87,20 +86,13 @@ def status(bridge_state: BridgeState) -> HttpResponse:
 
     Only the leader knows the states. A standby, or a bridge whose cycle failed, answers with 503.
     """
-    report, leader_report = bridge_state.report, bridge_state.last_report
-    if (
-        report is not None
-        and not bridge_state.cycle_error
-        and leader_report is not None
-        and leader_report.plan is not None
-    ):
-        states = status_json(leader_report.plan.conditions)
-        states |= instance_holds_json(leader_report.plan.holds)
-        requests = None
-        if leader_report.world:
-            swarm, configured = leader_report.world.swarm, bridge_state.settings.vault.requests
-            states = with_aliases(states, swarm, bridge_state.desired.instance)
-            requests = requests_status(swarm, configured=configured is not None)
+    report = bridge_state.report
+    leads = bridge_state.role == "leads" and bridge_state.last_report is not None
+    if leads and report and report.plan and report.world:
+        swarm, configured = report.world.swarm, bridge_state.settings.vault.requests
+        states = status_json(report.plan.conditions) | instance_holds_json(report.plan.holds)
+        states = with_aliases(states, swarm, bridge_state.desired.instance)
+        requests = requests_status(swarm, configured=configured is not None)
         return HttpResponse.of_json(
             {
                 **states,
@@ -126,14 +118,6 @@ def status(bridge_state: BridgeState) -> HttpResponse:
     )
 
 
-def _leadership_text(bridge_state: BridgeState) -> str:
-    if bridge_state.report is None:
-        return "starts"
-    if bridge_state.cycle_error:
-        return "waits"
-    return "leads" if bridge_state.report.leads else "stands by"
-
-
 def _unready_reasons(bridge_state: BridgeState) -> Iterator[str]:
     health = health_status(bridge_state.vitals, bridge_state.age)
     if not health.healthy:
@@ -146,13 +130,10 @@ def _unready_reasons(bridge_state: BridgeState) -> Iterator[str]:
     elif bridge_state.cycle_error:
         yield bridge_state.cycle_error
     elif bridge_state.last_report is not None:
-        if _awaits_first_vault_read(bridge_state.last_report):
+        world = bridge_state.last_report.world
+        if world and is_first_read_pending(world.vault):
             yield "Vault has not been asked yet"
         yield from problems_needing_operator(bridge_state.last_report)
-
-
-def _awaits_first_vault_read(report: CycleReport) -> bool:
-    return report.world is not None and is_first_read_pending(report.world.vault)
 
 
 def problems_needing_operator(report: CycleReport) -> Iterator[str]:

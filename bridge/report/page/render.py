@@ -10,10 +10,10 @@ from functools import cache
 from importlib import resources
 from urllib.parse import quote
 
-from jinja2 import Environment, FunctionLoader, StrictUndefined, Template
+from jinja2 import Environment, FunctionLoader, StrictUndefined
 from markupsafe import Markup, escape
 
-from bridge.model.text.times import timestamp
+from bridge.model.text.times import rounded_duration_text, timestamp, two_unit_duration
 from bridge.model.versions.version_name import short_name
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.page import page_of, read_query
@@ -21,8 +21,6 @@ from bridge.report.page.times import (
     ago,
     exact_time,
     relative_time,
-    short_duration,
-    two_unit_duration,
 )
 from bridge.report.page.view import (
     PLAIN_REASONS,
@@ -45,12 +43,16 @@ def status_page(bridge_state: BridgeState) -> HttpResponse:
 
 def render_page(view: PageView) -> str:
     """Return the status page as HTML, with every text of the view escaped."""
-    return _template().render(
-        page=view,
-        style=Markup(_read_package_file("page.css")),  # noqa: S704 - our own file
-        script=Markup(_read_package_file("page.js")),  # noqa: S704 - our own file
-        every=REFRESH_SECONDS,
-        plain_reasons=PLAIN_REASONS,
+    return (
+        _environment()
+        .get_template("page.html.j2")
+        .render(
+            page=view,
+            style=Markup(_read_package_file("page.css")),  # noqa: S704 - our own file
+            script=Markup(_read_package_file("page.js")),  # noqa: S704 - our own file
+            every=REFRESH_SECONDS,
+            plain_reasons=PLAIN_REASONS,
+        )
     )
 
 
@@ -92,7 +94,7 @@ def _read_unindented_template(name: str) -> str:
 
 
 @cache
-def _template() -> Template:
+def _environment() -> Environment:
     environment = Environment(
         autoescape=True,
         undefined=StrictUndefined,
@@ -110,13 +112,13 @@ def _template() -> Template:
         "other_limits": max_ttl_and_custody_expiries,
         "plain_state": state_in_plain_words,
         "service_look": service_symbol,
-        "short": short_duration,
+        "short": rounded_duration_text,
         "short_name": short_name,
         "span": two_unit_duration,
         "thousands": "{:,}".format,
         "until": relative_time,
     }
-    return environment.get_template("page.html.j2")
+    return environment
 
 
 def _quote_for_data_url(markup: str) -> str:

@@ -12,12 +12,12 @@ from math import inf, log1p
 
 from bridge.model.stored.history import TimeSpan, VersionHistory, without_quarantines_from_adoption
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import parse_seconds, parse_seconds_or_none
+from bridge.model.text.times import parse_seconds, parse_seconds_or_none, two_unit_duration
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.overlap import LiveVersions, overlaps
 from bridge.model.versions.source import Source
-from bridge.report.page.times import ago, two_unit_duration
+from bridge.report.page.times import ago
 from bridge.report.page.view import (
     OverlapBand,
     Rotation,

@@ -53,11 +53,6 @@ class RowContext:
     vault_away: bool
     ui_address: str
 
-    def services_of(self, condition: Condition) -> list[Service]:
-        """Return those of a secret's services that are in the swarm."""
-        by_name = self.world.swarm.service_by_name
-        return [by_name[each.name] for each in condition.services if each.name in by_name]
-
     def versions_of(self, name: str) -> tuple[SecretVersion, ...]:
         """Return the mirrored versions of one secret, newest first."""
         return self.world.swarm.versions_of(self.desired.instance, name)
@@ -90,7 +85,7 @@ def _row_of(condition: Condition, context: RowContext, *, is_quiet: bool) -> Row
         standing=standing,
         lease=_lease_lifetime_bar(condition, context),
         quiet=is_quiet or standing == Attention.CURRENT or _is_shown_in_banner(condition, context),
-        moved=_rollout_progress(condition, context) if condition.state == State.ROLLING else None,
+        moved=_rollout_progress(condition) if condition.state == State.ROLLING else None,
         services=_services_sorted_worst_first(condition.services),
         setback=_quarantine_note(condition, context),
         vault_name=next((name for name in newest if name.number == condition.vault_version), None),
@@ -127,8 +122,7 @@ def details_of(condition: Condition, context: RowContext) -> SecretDetails:
         services.append(
             ServiceDetails(
                 condition=reported,
-                tasks=_task_counts(name, [service], context) if service else (),
-                wanted=service.desired_tasks if service else None,
+                tasks=_task_counts(name, service, context) if service else (),
                 remedy="" if is_healthy else next_step_for_service(condition, reported),
             )
         )
@@ -170,14 +164,12 @@ def _services_sorted_worst_first(
     return tuple(sorted(services, key=lambda service: service_symbol(service).rank))
 
 
-def _task_counts(
-    name: str, services: Iterable[Service], context: RowContext
-) -> tuple[TaskCount, ...]:
-    """Count the services' live tasks by the version of the secret that they have, newest first."""
+def _task_counts(name: str, service: Service, context: RowContext) -> tuple[TaskCount, ...]:
+    """Count a service's live tasks by the version of the secret that they have, newest first."""
     names = {version.id: version.name for version in context.versions_of(name)}
     running: Counter[VersionName | None] = Counter()
     others: Counter[VersionName | None] = Counter()
-    for task in (t for s in services for t in context.world.swarm.tasks_by_service.get(s.id, ())):
+    for task in context.world.swarm.tasks_by_service.get(service.id, ()):
         if task.live and not task.is_stranded_on_lost_node:
             task_versions = (names[id_] for id_ in task.secret_ids if id_ in names)
             (running if task.running else others)[next(task_versions, None)] += 1
@@ -188,15 +180,11 @@ def _task_counts(
     )
 
 
-def _rollout_progress(condition: Condition, context: RowContext) -> tuple[int, int] | None:
+def _rollout_progress(condition: Condition) -> tuple[int, int] | None:
     """Return how many tasks run on the newest version, and how many are desired."""
     newest = max(condition.versions, default=None)
-    services = context.services_of(condition)
-    wanted = sum(service.desired_tasks for service in services)
-    counts = _task_counts(condition.name, services, context)
-    updated = sum(
-        count.running for count in counts if count.version and count.version.number == newest
-    )
+    wanted = sum(service.tasks[1] for service in condition.services if service.tasks)
+    updated = sum(s.tasks[0] for s in condition.services if s.tasks and s.version == newest)
     return (min(updated, wanted), wanted) if wanted and newest is not None else None
 
 
@@ -231,9 +219,7 @@ def _lease_lifetime_bar(condition: Condition, context: RowContext) -> LifetimeBa
     low = (
         lease.invalidated_by == InvalidatedBy.LEASE and left is not None and left < _LOW_LEASE_SHARE
     )
-    return LifetimeBar(
-        lease.lease_expires_at, left, low, static=lease.static, subject=lease.invalidated_by
-    )
+    return LifetimeBar(left, low)
 
 
 def vault_ui_url(address: str, source: Source) -> str:

@@ -17,13 +17,13 @@ from bridge.model.reporting.vitals import (
     vault_problem_message,
 )
 from bridge.model.swarm.view import group_by_key
+from bridge.model.text.times import two_unit_duration
 from bridge.report.http.answers import BridgeState
 from bridge.report.next_step import next_step, remedy
 from bridge.report.page.times import (
     ago,
     exact_time,
     relative_time,
-    two_unit_duration,
 )
 from bridge.report.page.view import Attention, Banner, Headline, Row, Severity, StatusLine
 from bridge.report.status.messages import bad_write_title
@@ -50,12 +50,6 @@ def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
         )
     if bridge_state.last_report is None:
         return Headline(Severity.MOVES, "The bridge starts.", "It is reading Vault and the swarm.")
-    world = bridge_state.last_report.world
-    if not rows and world is not None and vault_problem_message(world.vault):
-        return _vault_unavailable_headline(world, "")
-    if not rows:
-        text = "Name one below `secrets`, and let the bridge read its configuration again."
-        return Headline(Severity.WAITS, "No secret is configured.", text)
     last = _secrets_headline(bridge_state.last_report, rows)
     if bridge_state.vitals.trouble:
         age = ago(bridge_state.now - bridge_state.last_report.at)
@@ -72,9 +66,16 @@ def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headli
     counts follow below it.
     """
     counts = Counter(row.standing for row in rows)
-    if leader_report.world is not None and vault_problem_message(leader_report.world.vault):
-        return _vault_unavailable_headline(leader_report.world, _counts_sentence(counts))
-
+    world = leader_report.world
+    if world and is_first_read_pending(world.vault):
+        text = "The first look at Vault is under way."
+        return Headline(Severity.MOVES, text, _counts_sentence(counts))
+    if world and vault_problem_message(world.vault):
+        text = "Vault cannot be used. Services keep the credentials they have."
+        return Headline(Severity.BAD, text, _counts_sentence(counts))
+    if not rows:
+        text = "Name one below `secrets`, and let the bridge read its configuration again."
+        return Headline(Severity.WAITS, "No secret is configured.", text)
     tone = next((_TONES[standing] for standing in _TONES if counts[standing]), Severity.GOOD)
     current = counts.pop(Attention.CURRENT, 0)
     if len(rows) == 1:
@@ -85,13 +86,6 @@ def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headli
         return Headline(tone, f"All {total} are current.", _ALL_WELL)
     verb = "is" if current == 1 else "are"
     return Headline(tone, f"{current:,} of {total} {verb} current.", _counts_sentence(counts))
-
-
-def _vault_unavailable_headline(world: World, detail: str) -> Headline:
-    if is_first_read_pending(world.vault):
-        return Headline(Severity.MOVES, "The first look at Vault is under way.", detail)
-    text = "Vault cannot be used. Services keep the credentials they have."
-    return Headline(Severity.BAD, text, detail)
 
 
 _ALL_WELL = "Nothing needs attention."
@@ -113,7 +107,7 @@ def _counts_sentence(counts: Counter[Attention]) -> str:
     for standing, (singular, plural) in _VERBS.items():
         if number := counts[standing]:
             parts.append(f"{number:,} {singular if number == 1 else plural}")
-    return f"{', '.join(parts)}."
+    return f"{', '.join(parts)}." if parts else ""
 
 
 def banners(bridge_state: BridgeState) -> Iterator[Banner]:
@@ -190,15 +184,9 @@ _HAS_OWN_BANNER = VAULT_UNAVAILABLE | {Reason.PAUSED}
 
 def bridge_status_lines(bridge_state: BridgeState) -> Iterator[StatusLine]:
     """Yield the page's status lines: the bridge's role, and when it read Vault and the swarm."""
-    vitals, leader_report = bridge_state.vitals, bridge_state.last_report
-    holder = bridge_state.report.holder if bridge_state.report else None
-    host = f" on {holder.host}" if holder and not vitals.leader else ""
-    if vitals.leader:
-        yield StatusLine("Bridge", "stands by")
-    elif vitals.trouble:
-        yield StatusLine("Bridge", "waits")
-    else:
-        yield StatusLine("Bridge", f"leads{host}" if leader_report else "starts")
+    role, leader_report = bridge_state.role, bridge_state.last_report
+    holder = leader_report.holder if leader_report and role == "leads" else None
+    yield StatusLine("Bridge", f"{role} on {holder.host}" if holder else role)
     if leader_report is None or leader_report.world is None:
         return
     view = leader_report.world.vault

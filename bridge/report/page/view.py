@@ -70,18 +70,12 @@ class LifetimeBar:
     """A bar on the status page that shows how long a credential stays valid if nobody renews it.
 
     Attributes:
-        expires_at: When the credential expires.
         left: The remaining share, from 0 to 1; None if the full duration is unknown.
         low: Whether so little of a lease is left that the page highlights the bar.
-        static: Whether it is a static role's password, which Vault rotates at ``expires_at``.
-        subject: The page's word for any other thing that expires, such as "lease".
     """
 
-    expires_at: float
     left: float | None
     low: bool
-    static: bool = False
-    subject: str = "lease"
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,21 +97,14 @@ class TaskCount:
 class ServiceDetails:
     """The details that the page shows for one service of a secret.
 
-    An attribute that this class lacks is read from ``condition``.
-
     Attributes:
         tasks: Its live tasks by version, newest first.
-        wanted: Desired number of running tasks; None if the service is not in the swarm.
         remedy: Advice for the operator; empty if there is nothing to do.
     """
 
     condition: ServiceCondition
     tasks: tuple[TaskCount, ...]
-    wanted: int | None
     remedy: str
-
-    def __getattr__(self, name: str) -> object:
-        return getattr(self.condition, name)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -65,16 +65,6 @@ def alias_summaries(name: str, swarm: SwarmView, instance: str) -> tuple[AliasSu
     return tuple(summaries)
 
 
-def services_restarted_by_next_deploy(name: str, swarm: SwarmView, instance: str) -> list[str]:
-    """Return the names of the services that the next deploy restarts because of a secret's aliases.
-
-    The deploy moves them from a versioned Docker secret back to the alias that the stack file
-    names.
-    """
-    lines = alias_summaries(name, swarm, instance)
-    return sorted({service for line in lines for service in line.restarts})
-
-
 def with_aliases(status: dict[str, Any], swarm: SwarmView, instance: str) -> dict[str, Any]:
     """Add each secret's aliases to the output of ``status --json``, under the key ``aliases``."""
     secrets = []

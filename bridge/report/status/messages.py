@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from enum import Enum, auto
 from itertools import chain
+from typing import Literal
 
 from bridge import encode
-from bridge.decide.status.advice_facts import with_refused_content_as_cause
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.reasons import Owner, Reason, State
@@ -19,7 +18,7 @@ from bridge.report.instance_holds import (
     instance_holds_not_in_conditions,
 )
 from bridge.report.next_step import (
-    affected_services,
+    services_affected_by,
     step_sentences,
     with_credential_expiry_sentence,
 )
@@ -69,12 +68,12 @@ def message_and_step_lines(*conditions: Condition, holds: Iterable[Hold] = ()) -
     Secrets with the same message, as in an outage, share one line. If a service waits for the same
     reason as its secret, only the secret's message is yielded.
     """
-    return _message_lines(_all_messages(conditions, holds), _StepLayout.ONE_LINE)
+    return _message_lines(_all_messages(conditions, holds), "one line")
 
 
 def detail_lines(condition: Condition, holds: Iterable[Hold]) -> Iterator[str]:
     """Yield the messages about one secret, with each next step on a line of its own."""
-    return _message_lines(_all_messages([condition], holds), _StepLayout.SEPARATE_LINES)
+    return _message_lines(_all_messages([condition], holds), "separate lines")
 
 
 _ORDINARY_WAITS = (Reason.WAITING_FOR_WAVE, Reason.WOULD_RERUN, Reason.SERVICE_BUSY)
@@ -99,15 +98,11 @@ def overview_lines(conditions: Sequence[Condition], holds: Iterable[Hold]) -> It
                 continue
             with_progress.add(message.secret.name)
         messages.append(message)
-    return _message_lines(messages, _StepLayout.ONLY_FIRST)
+    return _message_lines(messages, "only first")
 
 
-class _StepLayout(Enum):
-    """How the sentences of a secret's steps become lines."""
-
-    ONE_LINE = auto()
-    SEPARATE_LINES = auto()
-    ONLY_FIRST = auto()
+_StepLayout = Literal["one line", "separate lines", "only first"]
+"""How the sentences of a secret's steps become lines."""
 
 
 def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> list[_Message]:
@@ -115,7 +110,6 @@ def _all_messages(conditions: Sequence[Condition], holds: Iterable[Hold]) -> lis
     of_instance = map(
         condition_from_instance_hold, instance_holds_not_in_conditions(conditions, holds)
     )
-    conditions = tuple(with_refused_content_as_cause(condition, holds) for condition in conditions)
     own = chain(*map(_messages_of_condition, (*of_instance, *conditions)))
     restore_warnings = chain(*map(_hidden_warnings_about_restored_file, conditions))
     return [
@@ -160,8 +154,8 @@ def _message_lines(messages: Sequence[_Message], layout: _StepLayout) -> Iterato
         yield from _lines_of_one_cause(alike)
         secrets = [m.secret for m in alike if leading.get(m.secret.name) is m]
         # The first step only reads the log. The later ones set the service's `kind`, so show all.
-        needs_all = layout == _StepLayout.ONLY_FIRST and alike[0].reason == Reason.KIND_UNKNOWN
-        yield from _step_lines(secrets, _StepLayout.SEPARATE_LINES if needs_all else layout)
+        needs_all = layout == "only first" and alike[0].reason == Reason.KIND_UNKNOWN
+        yield from _step_lines(secrets, "separate lines" if needs_all else layout)
 
 
 def _lines_of_one_cause(messages: Sequence[_Message]) -> list[str]:
@@ -191,7 +185,7 @@ def bad_write_title(secrets: Sequence[Condition]) -> str:
 def _step_lines(conditions: Sequence[Condition], layout: _StepLayout) -> Iterator[str]:
     """Yield the "To do" lines for secrets that have the same message, without repeating advice."""
     name = "NAME" if conditions[1:] else ""
-    services = {service for condition in conditions for service in affected_services(condition)}
+    services = {name for c in conditions for name in services_affected_by(c, c.root_reason)}
     service = services.pop() if len(services) == 1 else ""
     steps = ((_steps_as_lines(c, layout, name, service), c.name) for c in conditions)
     for (first, *others), names in group_by_key(pair for pair in steps if pair[0]).items():
@@ -209,9 +203,9 @@ def _steps_as_lines(
     if not lines:
         return ()
     name = name or condition.name  # a hold on all secrets has none, and so no `status NAME`
-    if layout == _StepLayout.ONE_LINE:
+    if layout == "one line":
         lines = [". ".join(lines)]
-    elif layout == _StepLayout.ONLY_FIRST and len(lines) > 1 and name:
+    elif layout == "only first" and len(lines) > 1 and name:
         lines = [f"{lines[0]}. More steps: `{encode.shell('vault-bridge', 'status', name)}`"]
     return *lines[:-1], with_credential_expiry_sentence(lines[-1], condition)
 
@@ -258,6 +252,8 @@ def _messages_of_condition(condition: Condition) -> Iterator[_Message]:
     ).items():
         names = tuple(service.name for service in alike)
         yield _Message(condition, names, *cause, names_services=alike[0].is_named)
-    hidden = ((s.hidden_failure, s.name) for s in condition.services if s.hidden_failure)
-    for failure, names in group_by_key(hidden).items():
-        yield _Message(condition, names, failure.message, failure.reason, State.DEGRADED)
+    hidden = (
+        ((f.message, f.reason), s.name) for s in condition.services if (f := s.hidden_failure)
+    )
+    for (text, reason), names in group_by_key(hidden).items():
+        yield _Message(condition, names, text, reason, State.DEGRADED)

@@ -33,7 +33,7 @@ from bridge.model.text.times import (
 )
 from bridge.model.vault.view import NOT_QUERIED
 from bridge.report.next_step import unconfirmed_users_lines
-from bridge.report.status.aliases import alias_summaries, services_restarted_by_next_deploy
+from bridge.report.status.aliases import alias_summaries
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import (
     age_text,
@@ -251,6 +251,7 @@ def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -
     services that the next deploy restarts.
     """
     versions = swarm.versions_of(instance, condition.name)
+    aliases = alias_summaries(condition.name, swarm, instance)
     return {
         "version_details": [
             {
@@ -268,7 +269,7 @@ def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -
             for version in versions
         ],
         "marks": [str(mark) for mark in stored_notes_of(condition.name, versions, swarm)],
-        "next_deploy_restarts": services_restarted_by_next_deploy(condition.name, swarm, instance),
+        "next_deploy_restarts": sorted({name for alias in aliases for name in alias.restarts}),
     }
 
 

@@ -18,6 +18,7 @@ from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
+from bridge.model.text.times import two_unit_duration
 from bridge.report.next_step import next_step, next_step_for_service, remedy
 from bridge.report.terminal.rows import (
     DONE,
@@ -34,8 +35,7 @@ from bridge.report.terminal.rows import (
 MAX_ROLLS_LISTED = 20
 """Maximum number of rolls that a plan lists individually; more are counted by secret and stack."""
 
-_MINUTE, _HOUR = 60.0, 3600.0
-_LONG_ROLLOUT_SECONDS = 5 * _MINUTE
+_LONG_ROLLOUT_SECONDS = 300.0
 """The duration from which a plan says how to shorten it."""
 
 _MARKS = {
@@ -64,14 +64,6 @@ def plan_summary(forecast: Forecast) -> str:
     return ", ".join(f"{counts[key]} {label}" for key, label in labels.items() if counts[key])
 
 
-def _rounded_duration(seconds: float) -> str:
-    if seconds < 2 * _MINUTE:
-        return f"{ceil(seconds / 5) * 5} s"
-    if seconds < 2 * _HOUR:
-        return f"{seconds / _MINUTE:.0f} min"
-    return f"{seconds / _HOUR:.1f} h"
-
-
 def _remarks_below_summary(forecast: Forecast, max_in_flight: int) -> Iterator[str]:
     """Yield the notes below a plan's summary: waves, concurrency, duration, unchecked values."""
     if any(change.wave for change in forecast.changes):
@@ -87,7 +79,8 @@ def _remarks_below_summary(forecast: Forecast, max_in_flight: int) -> Iterator[s
     if forecast.duration:
         is_slow = is_queued and forecast.duration >= _LONG_ROLLOUT_SECONDS
         hint = "; a higher `rollout.max_in_flight` shortens it" if is_slow else ""
-        yield f"That takes about {_rounded_duration(forecast.duration)}, including the bake{hint}."
+        duration = two_unit_duration(ceil(forecast.duration / 5) * 5)
+        yield f"That takes about {duration}, including the bake{hint}."
     if count := forecast.counts["unverified"]:
         subject = "One value was" if count == 1 else f"{count} values were"
         yield (

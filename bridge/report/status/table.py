@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import asdict
 from itertools import dropwhile
 from typing import Any
 
@@ -11,6 +10,8 @@ from rich.console import Console
 from rich.table import Column, Table
 from rich.text import Text
 
+from bridge.decide.status.advice import advice_for_unchecked_credential
+from bridge.model.advice.sentences import format_steps
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
 from bridge.model.swarm.view import group_by_key
@@ -19,7 +20,6 @@ from bridge.model.versions.source import HAND_MADE_VERSION, InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
 from bridge.report.next_step import (
     next_step,
-    step_for_unchecked_credential,
     without_lease_ids,
 )
 from bridge.report.status.messages import (
@@ -77,7 +77,9 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                         "changed": timestamp_or_none(service.changed),
                         "asked_by": service.asked_by,
                         "phase": service.phase,
-                        "failure": asdict(service.failure) if service.failure else None,
+                        "failure": {"reason": failure.reason, "message": failure.message}
+                        if (failure := service.failure)
+                        else None,
                     }
                     for service in condition.services
                 ],
@@ -180,10 +182,8 @@ def unchecked_credential_lines(conditions: Iterable[Condition]) -> Iterator[str]
     for why, alike in group_by_key((c.unchecked, c) for c in conditions if c.unchecked).items():
         yield f"{abbreviated_list([condition.name for condition in alike])}: {why.message}"
         idle = [c for c in alike if c.state == State.SYNCED and not next_step(c)]
-        if idle and (
-            step := step_for_unchecked_credential(idle[0], name="NAME" if alike[1:] else "")
-        ):
-            yield f"  To do: {step}"
+        if idle and (steps := advice_for_unchecked_credential(idle[0])):
+            yield f"  To do: {format_steps(steps, 'NAME' if alike[1:] else idle[0].name)}"
 
 
 def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:

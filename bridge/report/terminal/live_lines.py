@@ -5,6 +5,7 @@ from __future__ import annotations
 from rich.cells import cell_len
 from rich.text import Text
 
+from bridge.model.text.times import two_unit_duration
 from bridge.report.terminal.progress import LiveProgress, RollProgress
 from bridge.report.terminal.rows import DONE, FAILED, ROLLING, abbreviated_list, counted
 
@@ -65,13 +66,13 @@ def roll_line(roll: RollProgress, now: float, names: int, tasks: int = 0) -> Tex
     mark, style = ("~", ROLLING) if roll.finished_at is None else ("✓", DONE)
     if roll.is_rollback or (roll.finished_at is not None and not roll.succeeded):
         mark, style = "x", FAILED
-    took = _duration((now if roll.finished_at is None else roll.finished_at) - roll.began)
+    took = two_unit_duration((now if roll.finished_at is None else roll.finished_at) - roll.began)
     name = roll.service
     if cell_len(name) > names:  # the middle is cut, since names often differ at the end
         tail = (names - 1) // 2
         name = f"{name[: names - 1 - tail]}…{name[-tail:]}"
     line = Text.assemble((mark, style), f" {name:<{names}}")
-    text = f"  {_task_counts(roll):<{max(tasks, _MIN_TASKS_WIDTH)}}  {took:>5}  {roll.move}"
+    text = f"  {_task_counts(roll):<{max(tasks, _MIN_TASKS_WIDTH)}}  {took:>6}  {roll.move}"
     line.append(text + (f" ({roll.note})" if roll.note else ""))
     return line
 
@@ -82,11 +83,3 @@ def _task_counts(roll: RollProgress) -> str:
     others += ["baking"] if roll.bakes else []
     direction = "back" if roll.is_rollback else "new"
     return ", ".join([f"{roll.new}/{roll.desired} {direction}", *others])
-
-
-def _duration(seconds: float) -> str:
-    """Return a duration: ``8s``, ``1m12s``, ``2h05m``."""
-    minutes, rest = divmod(max(0, int(seconds)), 60)
-    if minutes < 60:  # noqa: PLR2004
-        return f"{minutes}m{rest:02}s" if minutes else f"{rest}s"
-    return f"{minutes // 60}h{minutes % 60:02}m"

@@ -54,7 +54,7 @@ class Obstacle:
     holds: bool = field(default=False, kw_only=True)
 
 
-def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
+def service_obstacles(condition: Condition) -> Iterator[Obstacle]:
     """Yield an obstacle for each listed service that is missing, and each job not yet updated.
 
     A job is an obstacle only if it waits because an update would run it again.
@@ -63,12 +63,9 @@ def service_obstacles(condition: Condition, swarm: SwarmView) -> Iterator[Obstac
         steps = advice_steps_for(condition, Reason.SERVICE_MISSING, service=name)
         yield Obstacle(f"the listed service {name} does not exist", steps, holds=True)
     for job in (s for s in condition.services if s.reason == Reason.WOULD_RERUN):
-        service = swarm.service_by_name.get(job.name)
-        if job.state == State.ROLLING and service and not service.is_job:
-            yield Obstacle(f"{job.name} may be a job, so it is left alone until its run ends")
-        elif job.state == State.ROLLING:
-            yield Obstacle(f"{job.name} is updated and scaled to 0 once it has finished")
-        elif service:
+        if job.state == State.ROLLING:
+            yield Obstacle(f"{job.name} is left alone until its run ends")
+        else:
             text = f"{job.name} is not updated, since that would run it again"
             steps = advice_steps_for(condition, Reason.WOULD_RERUN, service=job.name)
             yield Obstacle(text, steps, holds=True)

@@ -631,7 +631,7 @@ class _SecretStatusBuilder:
         self, current: SecretVersion | None, reached: SecretVersion | None
     ) -> list[Obstacle]:
         swarm = self.world.swarm
-        waits_for = list(obstacles.service_obstacles(self.condition, swarm))
+        waits_for = list(obstacles.service_obstacles(self.condition))
         if current and self.desired and self.condition.state == State.SYNCED:
             name = self.numbering.name_of(current)
             waits_for += obstacles.obstacles_from_zero_replicas(current, name, self.desired, swarm)

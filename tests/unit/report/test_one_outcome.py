@@ -10,6 +10,7 @@ from bridge.evidence.histories import histories_of
 from bridge.evidence.records import RecordAuthor, records_of_outcome
 from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.plan import CycleReport
+from bridge.model.reasons import ReasonFamily
 from bridge.model.reporting.vitals import HeartbeatRecord
 from bridge.report.http.answers import BridgeState
 from bridge.report.page import page_of, read_query
@@ -129,6 +130,15 @@ def test_the_page_says_rolled_back_only_when_wait_does():
         assert ("rolled back" in note) == ("rolled back" in summary)
         notes.add(note)
     assert "v2 failed, rolled back" in notes
+
+
+def test_a_refused_correction_is_the_cause_to_act_on():
+    day = Outputs()
+    day.write(POISON)
+    day.vault.write("db", "")
+    day.seconds_pass(10)
+    (condition,) = day.plan.conditions
+    assert (condition.reason, condition.cause.family) == ("RollFailed", ReasonFamily.CONTENT)
 
 
 def test_status_frees_nothing_while_a_rollback_is_asked_for():

@@ -20,7 +20,7 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, q
 from bridge.model.stored.requests import Pause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UpdateState
-from bridge.model.text.times import timestamp
+from bridge.model.text.times import timestamp, two_unit_duration
 from bridge.model.vault.view import NOT_READ_YET
 from bridge.model.versions.labels import (
     EXPIRED_OR_REVOKED,
@@ -38,7 +38,7 @@ from bridge.report.page import ALL_DETAILS, page_of, read_query
 from bridge.report.page.render import render_page, security_headers, status_page
 from bridge.report.page.rotations import WIDTH, rotations_of, timeline_of
 from bridge.report.page.rows import vault_ui_url
-from bridge.report.page.times import ago, relative_time, two_unit_duration
+from bridge.report.page.times import ago, relative_time
 from bridge.report.page.view import Attention, PageView, Query, Rotation, Row, Severity, StatusLine
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import re
+from dataclasses import replace
 
 import pytest
 from rich.console import Console
@@ -12,6 +13,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.reasons import Reason, State
 from bridge.model.text.times import timestamp
+from bridge.report.status.messages import overview_lines
 from bridge.report.status.one_secret import print_secret_details
 from bridge.report.status.origin import print_leader
 from bridge.report.status.table import print_status
@@ -102,7 +104,9 @@ def test_held_version_is_shown_along_with_a_failed_service() -> None:
     """Otherwise an operator who misspells the field in a correction gets the same advice again."""
     name, missing = "report_db_password", "version 6 has no field 'value'"
     held = Hold(secret=name, reason=Reason.FIELD_MISSING, message=missing)
-    shown = "\n".join(lines(scenes.failed(), 0, held))
+    conditions = scenes.failed().bridge_state().report.plan.conditions
+    (failed,) = (replace(c, cause=held.reason) for c in conditions if c.name == name)
+    shown = "\n".join(overview_lines([failed], [held]))
     assert "(RollFailed)" in shown
     assert f"{name}: {missing} (FieldMissing)\n  To do: " in shown
 

@@ -41,7 +41,7 @@ def test_roll_is_followed_from_start_to_finish() -> None:
     )
     assert (before.rolls, before.finished) == ({}, ())
     progress = updated_progress(before, rolling(leader="vm2"), "default")
-    assert lines(progress) == ["~ api       1/2 new, 1 old, 1 failed  1m10s  db_v1 -> v2"]
+    assert lines(progress) == ["~ api       1/2 new, 1 old, 1 failed  1m 10s  db_v1 -> v2"]
     assert progress.leader == "vm2"  # the roll is shown whoever leads
 
     api = service_of("api", "db_v2", update=UpdateState.COMPLETED)
@@ -50,7 +50,7 @@ def test_roll_is_followed_from_start_to_finish() -> None:
     (roll,) = after.finished
     assert (after.rolls, lines(after)) == ({}, [""])
     text = " ".join(roll_line(roll, NOW, 5).plain.split())
-    assert text == "✓ api 2/2 new, 1 failed 1m10s db_v1 -> v2"
+    assert text == "✓ api 2/2 new, 1 failed 1m 10s db_v1 -> v2"
     # reported only once
     assert updated_progress(after, cycle((OLD, done), [api]), "default").finished == ()
 
