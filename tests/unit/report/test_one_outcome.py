@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
+import pytest
+
 from bridge.cli.wait.follow import result_as_json
 from bridge.evidence.histories import histories_of
 from bridge.evidence.records import RecordAuthor, records_of_outcome
@@ -12,12 +14,23 @@ from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import ReasonFamily
 from bridge.model.reporting.vitals import HeartbeatRecord
+from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
+from bridge.model.text.times import timestamp
 from bridge.report.http.answers import BridgeState
 from bridge.report.page import page_of, read_query
 from bridge.report.status.pending import plan_as_shown_by_status
 from bridge.report.status.table import status_json
 from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.harness.status import Status
+from tests.support.builders import (
+    NOW,
+    desired_of,
+    document,
+    plan_of,
+    secret_of,
+    service_of,
+    world_of,
+)
 from tests.support.fakes.cluster import POISON
 from tests.support.one_service import OneService
 from tests.support.status_documents import build_status_documents
@@ -119,17 +132,27 @@ def test_all_outputs_agree_through_a_rotation_and_a_failed_one():
     day.assert_all_say_done(unused=[1, 2])
 
 
-def test_the_page_says_rolled_back_only_when_wait_does():
+@pytest.mark.parametrize(
+    ("cause", "in_spec", "note"),
+    [
+        (QuarantineCause.FAILURE, "db_v1", "v2 failed, rolled back"),
+        (QuarantineCause.FAILURE, "db_v2", "v2 failed"),
+        (QuarantineCause.SERVICE, "db_v1", "v2 suspected, rolled back"),
+    ],
+)
+def test_the_page_calls_a_version_failed_and_rolled_back_as_wait_does(cause, in_spec, note):
+    api = service_of("api", in_spec)
+    mark = {quarantine_label_name(api.id): Quarantine(cause, timestamp(NOW), "it crashed").write()}
     day = Outputs()
-    day.vault.write("db", POISON)
-    notes = set()
-    for _ in range(40):
-        day.seconds_pass(1)
-        note, summary = day.page_row().setback, day.in_vault().rows["db"].summary
-        assert ("v2 failed" in note) == ("v2 failed" in summary)
-        assert ("rolled back" in note) == ("rolled back" in summary)
-        notes.add(note)
-    assert "v2 failed, rolled back" in notes
+    day.desired = desired_of("api")
+    day.former = world_of(document(2), [secret_of(1), secret_of(2, labels=mark)], [api], tasks=[])
+    day.plan = plan_of(day.desired, day.former)
+    assert day.page_row().setback == note
+    summary = (
+        build_status_documents(day.desired, day.former, day.plan).documents["secrets/db"].summary
+    )
+    assert ("v2 failed" in summary) == ("failed" in note)
+    assert ("failed on api and was rolled back" in summary) == ("failed, rolled back" in note)
 
 
 def test_a_refused_correction_is_the_cause_to_act_on():

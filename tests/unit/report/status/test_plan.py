@@ -95,7 +95,7 @@ def test_every_form_of_a_long_plan_has_the_estimate_and_its_remedy() -> None:
     plan, forecast = _planned(*(f"s{n}" for n in range(300)))
     assert plan_json(plan, forecast)["estimated_seconds"] == 901
     for text in (_text((plan, forecast)), plan_markdown(forecast, max_in_flight=1)):
-        assert "15 min" in text
+        assert "about 15m" in text
         assert "rollout.max_in_flight" in text
     assert "rollout.max_in_flight" not in _text(_planned("api", "worker"))
 
