@@ -287,6 +287,6 @@ AnyKind = Kind[Any, Any]
 
 def config_keys_of(source: Source, desired: Desired) -> str:
     """Return the keys of the secrets and trees with this source, for findings."""
-    keys = [f"secrets.{s.name}" for s in desired.secrets if s.source == source]
+    keys = [f"secrets.{s.name}" for s in desired.secrets_by_source.get(source, ())]
     keys += [f"trees.{n}" for n, tree in enumerate(desired.trees) if tree.folder == source]
     return ", ".join(keys)

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from fnmatch import fnmatchcase
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Any
 
 from bridge.model.configuration.probe import Precheck, Probe
@@ -579,7 +579,7 @@ class Retain:
     min_age: float = 86400.0
 
 
-@dataclass(frozen=True, kw_only=True, slots=True)
+@dataclass(frozen=True, kw_only=True)
 class Desired:
     """The desired state of one bridge instance.
 
@@ -623,6 +623,14 @@ class Desired:
                 sources[secret.lease.rotate_on] = None
         sources |= dict.fromkeys(tree.folder for tree in self.trees)
         return tuple(sources)
+
+    @cached_property
+    def secrets_by_source(self) -> dict[Source, list[DesiredSecret]]:
+        """The secrets that are built from each source, in configuration order."""
+        by_source: dict[Source, list[DesiredSecret]] = {}
+        for secret in self.secrets:
+            by_source.setdefault(secret.source, []).append(secret)
+        return by_source
 
     def secret_called(self, name: str) -> str:
         """Return the name of the secret that has a file or alias of this name; else ``name``."""
