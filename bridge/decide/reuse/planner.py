@@ -193,13 +193,18 @@ class IncrementalPlanner:
     def _is_secret_synced_and_idle(self, secret: str) -> bool:
         return secret in self._results and self._results[secret].is_synced_and_idle
 
-    def _with_running_service_per_shared_secret(self, group: LinkedObjects) -> LinkedObjects:
-        """Return the group, plus one running service for each secret that is used outside it too.
+    def _with_running_service_per_shared_secret(
+        self, group: LinkedObjects, inputs: Context
+    ) -> LinkedObjects:
+        """Return the group, plus a running service of each shared secret if one of its own is down.
 
-        Such a secret is decided with only the services in the group. If none of those has a running
-        task, the result could differ from a decision with all the secret's services.
+        A shared secret is decided with only the services in the group. If none of those has a
+        running task, the result would differ from the cached one, and all would have to be decided.
         """
         own = group.services
+        existing = filter(None, map(inputs.swarm.service_by_name.get, own))
+        if not group.shared or all(inputs.health_of(each).running for each in existing):
+            return group
         running = set()
         for secret in group.shared_secrets:
             condition = self._results[secret].condition
@@ -251,7 +256,7 @@ class IncrementalPlanner:
             self.decided_count = 0
             return
         group = self._with_running_service_per_shared_secret(
-            self._with_next_queued_services(self._group_of(keys), inputs)
+            self._with_next_queued_services(self._group_of(keys), inputs), inputs
         )
         decided = _decide_group_in_isolation(resolved, inputs, group)
         if decided.credentials.frozen:

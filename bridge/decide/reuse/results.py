@@ -6,10 +6,10 @@ three or more services does not join them into one group while it is *at rest*. 
 is not leased, its newest version is good, it is ``Synced``, and nothing is due or held for it. A
 service's group then includes the versions of that *shared* secret, but not its other services.
 
-The decision about such a group gives a partial result for the shared secret. One further service
-with a running task is included, since the group's own may have none. The partial result must equal
-the earlier whole one, apart from the tasks and phase of the group's services. The other services
-are unchanged, so the whole result is then the same too. A rule about a secret at rest must
+The decision about such a group gives a partial result for the shared secret. If one of the
+group's services has no running task, a further service with one is included. The partial result
+must equal the earlier whole one, apart from the tasks and phase of the group's services. The other
+services are unchanged, so the whole result is then the same too. A rule about a secret at rest must
 therefore ask either whether *any* service does something, or whether *all* do.
 
 All services of the secret are decided if the results differ, or if the secret itself changes. That

@@ -100,14 +100,22 @@ def test_one_rotation_decides_for_one_secret_even_if_all_share_a_foreign_one(for
     assert [condition.running_version for condition in crowd.plan.conditions] == [1, 1, 2, 1, 1, 1]
 
 
-def test_a_shared_secret_at_rest_brings_one_further_service_into_a_rotation():
+def test_a_shared_secret_at_rest_brings_no_further_service_into_a_rotation():
     crowd = Crowd(8, shared=True)
+    crowd.swarm.edit(crowd.ids[2], lambda spec: spec["UpdateConfig"].update(Order="start-first"))
     crowd.rotate(2)
     decided, _ = crowd.run(20)
-    assert decided == 3  # the rotated one, the shared one, and that of the further service
+    assert decided == 2  # the rotated one and the shared one
     assert crowd.all_are_synced()
     assert crowd.plan.conditions[2].running_version == 2
     assert len(crowd.plan.conditions[-1].services) == 8
+
+
+def test_a_service_without_tasks_is_decided_with_one_further_user_of_a_shared_secret():
+    crowd = Crowd(8, shared=True)
+    crowd.swarm.edit(crowd.ids[2], lambda spec: spec.update(Mode={"Replicated": {"Replicas": 0}}))
+    decided, _ = crowd.run(5)
+    assert decided == 3  # its own secret, the shared one, and that of the further service
 
 
 def test_an_update_rests_on_the_versions_of_a_shared_secret_but_not_on_its_services():
