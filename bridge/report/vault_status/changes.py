@@ -88,7 +88,8 @@ class ChangeTracker:
         if former_plan.conditions != plan.conditions:
             by_name = ({c.name: c for c in each.conditions} for each in (former_plan, plan))
             also = also.union(map(secret_key, changed_keys(*by_name)))
-        return touched | LinkedObjects(frozenset(also))
+        # A shared secret stays shared, or its dependencies would be the whole swarm.
+        return touched | LinkedObjects(frozenset(also - touched.shared))
 
     def dependencies_of(self, touched: LinkedObjects) -> LinkedObjects:
         """Return the secrets and services needed to rebuild the status of those in ``touched``."""

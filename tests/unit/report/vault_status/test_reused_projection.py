@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from itertools import product
+from unittest.mock import patch
 
 import pytest
 
@@ -15,6 +16,7 @@ from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
 from bridge.model.swarm.service import ServiceMode
 from bridge.model.swarm.view import UnparsedObject
 from bridge.model.versions.labels import GOOD, UNUSED
+from bridge.report.vault_status.changes import ChangeTracker
 from bridge.report.vault_status.projection import StatusDocumentBuilder
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
@@ -250,7 +252,9 @@ def test_a_shared_secret_does_not_make_the_status_of_other_services_again():
     others = tuple(task for task in world.swarm.tasks if task.service_id != services[0].id)
     world = swarm_with(tasks=others)(world)
     plan = plan_of(desired, world)
-    second = projector.build(desired, world, plan)
+    with patch.object(ChangeTracker, "dependencies_of") as copy_of_the_whole_swarm:
+        second = projector.build(desired, world, plan)
+    assert not copy_of_the_whole_swarm.called
     assert second == build_status_documents(desired, world, plan)
     assert second.documents["secrets/ca"] != first.documents["secrets/ca"]
     assert second.documents["secrets/b"] is first.documents["secrets/b"]
