@@ -14,6 +14,7 @@ from bridge.decide.cycle import decide
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.decide.versions.prune import plan_pruning
 from bridge.decide.versions.target import find_target
+from bridge.decide.versions.use import freed_fields
 from bridge.model.configuration.desired import Desired, Grant, Tree
 from bridge.model.cycle.actions import RollService, TendGeneration
 from bridge.model.cycle.memory import Backoff, Memory
@@ -23,6 +24,7 @@ from bridge.model.stored import secret_version
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import PathList
 from bridge.model.versions.labels import GOOD, UNUSED
+from bridge.sources.kind import config_keys_of
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import (
     NOW,
@@ -238,3 +240,21 @@ def test_unused_paths_of_a_tree_cost_almost_nothing() -> None:
         return tree_swarm(count, unused=50)
 
     assert cost(many, SMALL, _decide) <= cost(few, SMALL, _decide) * MOST
+
+
+def test_naming_the_keys_of_all_sources_costs_linearly() -> None:
+    def cost_of(count: int) -> int:
+        desired, _ = swarm(count)
+        return instructions(lambda: [config_keys_of(each, desired) for each in desired.sources])
+
+    assert cost_of(SMALL * TIMES) <= cost_of(SMALL) * TIMES * MOST
+
+
+def test_a_secret_with_one_version_frees_nothing_without_a_look_at_its_services() -> None:
+    def cost_of(count: int) -> int:
+        services = [service_of(f"web{number}", "db_v1") for number in range(count)]
+        view = world_of(document(1), [secret_of(1)], services).swarm
+        [only] = view.versions
+        return instructions(lambda: freed_fields(only, (), view, NOW))
+
+    assert cost_of(SMALL * TIMES) == cost_of(SMALL)

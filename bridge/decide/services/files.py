@@ -191,7 +191,8 @@ def service_files_of(
         if ids and not may_replace_other_secret(file, files, every_field=every_field):
             return ServiceFiles(references=references, hold=_field_hold(service, name, file, ids))
         taken_over |= dict.fromkeys(ids, file)
-    references = service.references_to(own | taken_over.keys())
+    if taken_over:
+        references = service.references_to(own | taken_over.keys())
 
     claimed = {entry.target: file for file, entries in by_file.items() for entry in entries}
     becomes = {}
@@ -292,6 +293,8 @@ def _with_file_conflicts_reported(
     """
     if files.references and not files.adds and not files.changes:
         # No file changes. A conflict that exists already is no reason to hold a rollout.
+        if len(files.references) == 1:
+            return files  # the usual case, with only one owner and mode
         by_file = ((files.becomes[ref.target], ref) for ref in files.references)
         shared = _notice_if_owners_or_modes_differ(by_file)
         return replace(files, shared=shared) if shared else files

@@ -111,16 +111,20 @@ def observe_service(
     crashing, wake = _crash_loop_message_and_wake_times(service, context)
     if runs.until is not None:
         wake += (runs.until,)
+    settled_at = inf
+    if progress.converged:
+        settled_at = stops_counting_as_in_flight_at(service, tasks, watch, context.memory, now)
     observed = ServiceObservation(
-        tasks=tasks, progress=progress, watch=watch, crashing=crashing, wake=wake
+        tasks=tasks,
+        progress=progress,
+        watch=watch,
+        crashing=crashing,
+        wake=wake,
+        settled_at=settled_at,
     )
     if not progress.converged:
         return observed
 
-    observed = replace(
-        observed,
-        settled_at=stops_counting_as_in_flight_at(service, tasks, watch, context.memory, now),
-    )
     # A version of the bridge's own task may hold its login, which only Vault's answer proves.
     if _does_bridge_task_use_versions(service, candidates, context) and all(
         isinstance(document, Unreadable) and document.is_vault_unavailable

@@ -44,6 +44,8 @@ def freed_fields(
             Vault path. All older versions count as needed then, since any of them may have that
             value.
     """
+    if not older:
+        return {}  # spares a look at each service of the newest
     is_unconfirmed = newest.unconfirmed or newest.identity in swarm.unconfirmed_identities
     if has_hand_made or is_unconfirmed or any(recent_failures_on(newest, swarm, now)):
         return {}  # the newest may yet turn out to be bad
@@ -62,13 +64,13 @@ def _freed_fields_of(
     replaced = replaced_fields(version, newest)
     if replaced is None or _is_version_in_use(version, newest, swarm):
         return None
+    if not replaced.fields:
+        return replaced  # no record has their names
     in_use = [name for name in replaced.fields if _is_value_in_use(name, version, newest, swarm)]
     fields = tuple(name for name in replaced.fields if name not in in_use)
     # A field that was freed stays so while the next rotation replaces another.
     if in_use and not (fields and version.unused):
         return None
-    if not fields:
-        return replaced  # no record has their names
 
     gone = _fields_known_to_be_gone(version, newest, swarm).intersection(fields)
     if not gone:

@@ -21,6 +21,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import lru_cache
 
 from bridge.model.configuration.desired import Format
 from bridge.model.stored.secret_version import SecretVersion
@@ -57,11 +58,8 @@ def replaced_fields(former: SecretVersion, newest: SecretVersion) -> FreedFields
     """
     names, freed = _fields_and_those_freed(former, newest)
     if newest.fields is None or not names:
-        # Other bytes show another value only if both files are one and the same field.
-        shapes = {tuple(v.shape.split(":")[:2]) for v in (former, newest) if v.shape}
-        is_one_field = len(shapes) <= 1 and all(shape[0] == Format.RAW for shape in shapes)
         has_moved = newest.fields is not None and former.id in newest.fields.moved
-        return FreedFields(is_compared=is_one_field and not has_moved)
+        return _freed_without_record(former.shape, newest.shape, has_moved=has_moved)
     if not freed:
         return None
     return FreedFields(
@@ -69,6 +67,14 @@ def replaced_fields(former: SecretVersion, newest: SecretVersion) -> FreedFields
         kept=tuple(sorted(names - freed)),
         is_compared=freed.issubset(newest.fields.gone.get(former.id, ())),
     )
+
+
+@lru_cache(maxsize=256)
+def _freed_without_record(former_shape: str, newest_shape: str, *, has_moved: bool) -> FreedFields:
+    # Other bytes show another value only if both files are one and the same field.
+    shapes = {tuple(shape.split(":")[:2]) for shape in (former_shape, newest_shape) if shape}
+    is_one_field = len(shapes) <= 1 and all(shape[0] == Format.RAW for shape in shapes)
+    return FreedFields(is_compared=is_one_field and not has_moved)
 
 
 def _fields_and_those_freed(

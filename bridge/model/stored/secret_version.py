@@ -348,7 +348,7 @@ class SecretVersion:
     @property
     def failed_service_ids(self) -> list[str]:
         """Ids of the services whose failure is blamed on this version alone; "" means all."""
-        return list(self.quarantine_messages(QuarantineCause.FAILURE))
+        return list(self.quarantine_messages(QuarantineCause.FAILURE)) if self.quarantines else []
 
     @property
     def is_lost_in_restore(self) -> bool:

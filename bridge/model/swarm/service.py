@@ -286,7 +286,7 @@ class Service:
         held = self.secret_ids.intersection(secret_ids)
         if len(held) > 1:
             return tuple(ref for ref in self.references if ref.secret_id in held)
-        return next((self._references_by_id[secret_id] for secret_id in held), ())
+        return self._references_by_id[next(iter(held))] if held else ()
 
     def references_named_like(self, name: str) -> tuple[Reference, ...]:
         """Return the references to Docker secrets called ``name`` or ``name_vN``."""

@@ -328,11 +328,12 @@ def forget_counts_of_jobs_scaled_up(rollouts: Iterable[ServiceRollout]) -> Itera
 
 def record_skipped_rollouts(rollout: ServiceRollout) -> None:
     """Mark a rollout as done without updating the service, if it already has the same value."""
-    service, at = rollout.service, timestamp(rollout.context.now)
+    service = rollout.service
     for version in rollout.versions:
         if not version.unchanged or service.id in version.records:
             continue
         if any(ref.docker_id in version.unchanged for ref in service.references):
+            at = timestamp(rollout.context.now)
             record = RollRecord(before=(), index=service.index, at=at, done=at, skipped=True)
             why = f"{service.name} has this content already, and keeps its tasks"
             put = {ROLL + service.id: record.write()}
