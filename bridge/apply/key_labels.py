@@ -35,12 +35,18 @@ class KeyLabeller:
         self._swarm = swarm
         self._clock = clock
         self._retry_at: dict[str, float] = {}
+        self._searched: object = None
+        self._unlabelled: list[tuple[SecretVersion, Content]] = []
 
     def fill_in(self, desired: Desired, world: World, stopping: Callable[[], bool]) -> None:
         """Label as many versions as the time allows; the others follow in later cycles."""
         now = self._clock()
         self._retry_at = {id_: at for id_, at in self._retry_at.items() if at > now}
-        for version, content in _unlabelled_versions(desired, world):
+        inputs = desired, world.swarm, world.vault.paths
+        if inputs != self._searched:  # an idle cycle must not visit each secret
+            self._unlabelled = list(_unlabelled_versions(desired, world))
+        self._searched = inputs
+        for version, content in self._unlabelled:
             if stopping() or self._clock() >= now + _SECONDS_PER_CYCLE:
                 return
             if version.id not in self._retry_at:

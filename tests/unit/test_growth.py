@@ -10,12 +10,15 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.apply.key_labels import KeyLabeller
 from bridge.decide.cycle import decide
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.decide.versions.prune import plan_pruning
 from bridge.decide.versions.target import find_target
 from bridge.decide.versions.use import freed_fields
 from bridge.model.configuration.desired import Desired, Grant, Tree
+from bridge.model.content.public_keys import write_keys
 from bridge.model.cycle.actions import RollService, TendGeneration
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.plan import Plan
@@ -23,7 +26,7 @@ from bridge.model.cycle.world import World
 from bridge.model.stored import secret_version
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import PathList
-from bridge.model.versions.labels import GOOD, UNUSED
+from bridge.model.versions.labels import GOOD, KEYS, UNUSED
 from bridge.sources.kind import config_keys_of
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import (
@@ -256,5 +259,24 @@ def test_a_secret_with_one_version_frees_nothing_without_a_look_at_its_services(
         view = world_of(document(1), [secret_of(1)], services).swarm
         [only] = view.versions
         return instructions(lambda: freed_fields(only, (), view, NOW))
+
+    assert cost_of(SMALL * TIMES) == cost_of(SMALL)
+
+
+def test_an_idle_cycle_visits_no_secret_for_its_fields_or_public_keys() -> None:
+    def cost_of(count: int) -> int:
+        paths = {f"s{number}": KvPath("", "secret", f"s{number}") for number in range(count)}
+        desired = desired_of(secrets=[wanted(name, path=path) for name, path in paths.items()])
+        labels = {KEYS: write_keys({})}
+        secrets = [secret_of(1, name=n, path=path, labels=labels) for n, path in paths.items()]
+        world = world_of(dict.fromkeys(paths.values(), document(1)), secrets)
+        labeller = KeyLabeller(vault=None, swarm=None, clock=lambda: NOW)
+
+        def cycle() -> None:
+            resolved = resolve_trees_and_labels(desired, world)
+            labeller.fill_in(resolved.desired, world, stopping=lambda: False)
+
+        cycle()
+        return instructions(cycle)
 
     assert cost_of(SMALL * TIMES) == cost_of(SMALL)

@@ -24,6 +24,8 @@ _REMOVAL = "to remove a field, patch it with null in JSON"
 
 def with_fields_of_entries(configured: Desired, swarm: SwarmView) -> Desired:
     """Return the configuration with the mirrored fields of each entry that has ``files: all``."""
+    if not configured.has_entry_with_every_field:
+        return configured  # an idle cycle must not visit each secret
     secrets = (with_mirrored_fields(s, configured.instance, swarm) for s in configured.secrets)
     return replace(configured, secrets=tuple(secrets))
 

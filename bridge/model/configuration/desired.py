@@ -632,6 +632,11 @@ class Desired:
             by_source.setdefault(secret.source, []).append(secret)
         return by_source
 
+    @cached_property
+    def has_entry_with_every_field(self) -> bool:
+        """Whether any of the secrets has ``files: all``."""
+        return any(secret.content.every_field for secret in self.secrets)
+
     def secret_called(self, name: str) -> str:
         """Return the name of the secret that has a file or alias of this name; else ``name``."""
         if any(secret.name == name for secret in self.secrets):

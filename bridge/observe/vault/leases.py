@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
 from bridge.model.stored.leased import GenerationView, Gone
-from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.task_history import FAILURE_OUTCOMES
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
@@ -120,11 +119,19 @@ class LeaseLookups:
         clock: Callable[[], float],
         between: Callable[[], object],
     ) -> None:
+        tracked = [
+            version
+            for version in swarm.versions
+            if version.leased and version.leased.is_tracked and version.instance == self._instance
+        ]
+        if not tracked:
+            self._views = {}
+            return  # spares a look at each path
         outages = (s for s in vault.paths.values() if isinstance(s, Unreadable) and s.everywhere)
         outage = next(outages, None)
         down = Unknown(outage.reason, outage.message) if outage else None
         previous, self._views, failures = self._views, {}, 0
-        for version in filter(self._is_own_tracked_generation, swarm.versions):
+        for version in tracked:
             view, now = previous.get(version.id), clock()
             if down:
                 view = GenerationView(now, down, down)
@@ -155,8 +162,3 @@ class LeaseLookups:
             key: expiry for key, expiry in self._expiries.items() if key in self._views
         }
         return min(times, default=None)
-
-    def _is_own_tracked_generation(self, version: SecretVersion) -> bool:
-        leased = version.leased
-        ours = version.instance == self._instance
-        return ours and leased is not None and leased.is_tracked
