@@ -33,8 +33,6 @@ from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
-__all__ = ["Finding", "Level", "check"]
-
 
 def check(
     desired: Desired, settings: Settings, now: float, *, values: bool = False

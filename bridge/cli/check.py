@@ -13,8 +13,8 @@ from bridge.cli.shared import Options, command, console, print_json
 from bridge.runtime.processes import was_started_by_launcher
 
 if TYPE_CHECKING:
-    from bridge.check import Finding
     from bridge.config import Configuration
+    from bridge.model.reporting.findings import Finding
 
 
 @command
@@ -75,9 +75,9 @@ def run_checks(
     options: Options, configuration: Configuration, *, values: bool = False
 ) -> list[Finding]:
     """Run all checks, and give each finding its line in the configuration."""
-    from bridge.check import Finding, Level
     from bridge.check import check as check_all
     from bridge.config.yaml_file import read_with_includes
+    from bridge.model.reporting.findings import Finding, Level
 
     findings = list(
         check_all(configuration.desired, configuration.settings, time.time(), values=values)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from typing import Any
 
-from bridge.config.yaml_file import YamlDocument
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import StatusSettings, VaultSettings
 from bridge.sources.kv.source import KvPath, KvPrefix
-from bridge.sources.validation import as_mapping
+from bridge.sources.validation import ValidationErrors, as_mapping
 
 DEFAULT_MOUNT = StatusSettings().mount
 """The mount of a development server. In a company's Vault it often belongs to another team."""
@@ -30,8 +29,8 @@ def _mounts_of_sources(desired: Desired) -> set[str]:
 
 
 def default_mount_warnings(
-    source: YamlDocument, desired: Desired, vault: VaultSettings
-) -> Iterator[str]:
+    data: dict[str, Any], desired: Desired, vault: VaultSettings
+) -> ValidationErrors:
     """Yield a warning for each key that takes ``secret`` by default, if only others are named."""
     named = _mounts_of_sources(desired)
     if vault.trigger:
@@ -40,7 +39,7 @@ def default_mount_warnings(
     for key, folder in (("status", vault.status), ("requests", vault.requests)):
         if folder is None:
             continue
-        if "mount" in as_mapping(as_mapping(source.data.get("vault")).get(key)):
+        if "mount" in as_mapping(as_mapping(data.get("vault")).get(key)):
             named.add(folder.mount)
         else:
             defaulted.append(key)
@@ -51,4 +50,4 @@ def default_mount_warnings(
             f"it has no `mount`, so it uses {DEFAULT_MOUNT}/, while the other keys use"
             f" {', '.join(sorted(named))}. Set `mount` to the one that you mean"
         )
-        yield str(source.problem(("vault", key), message))
+        yield ("vault", key), message

@@ -16,7 +16,6 @@ from pydantic import ValidationError
 from bridge.config import schema
 from bridge.config.docker_context import docker_settings_from_environment
 from bridge.config.editor_schema import problems_from_pydantic
-from bridge.config.kv_mounts import default_mount_warnings
 from bridge.config.rules import config_warnings, cross_key_errors, missing_field_error
 from bridge.config.schema import apply_defaults, reserved_path_excludes
 from bridge.config.secrets import (
@@ -142,9 +141,7 @@ def configuration_of(source: YamlDocument, environ: Mapping[str, str]) -> Config
     desired = _build_desired_state(
         document, tuple(secrets), probes_of(document.verify, folder), rules
     )
-    warnings = config_warnings(source, settings)
-    warnings += tuple(default_mount_warnings(source, desired, settings.vault))
-    return Configuration(desired, settings, warnings, ignored)
+    return Configuration(desired, settings, config_warnings(source, desired, settings), ignored)
 
 
 def load_instance_and_docker_settings(

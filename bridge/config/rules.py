@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 
 from pydantic import TypeAdapter, ValidationError
 
+from bridge.config.kv_mounts import default_mount_warnings
 from bridge.config.schema import Requests, Status
 from bridge.config.secrets import conflicting_service_keys, probe_key_errors
 from bridge.config.yaml_file import YamlDocument
@@ -22,7 +23,7 @@ from bridge.errors import ConfigProblem
 from bridge.keys.base import Model
 from bridge.keys.durations import duration
 from bridge.keys.values import VaultFolder, docker_host
-from bridge.model.configuration.desired import Content
+from bridge.model.configuration.desired import Content, Desired
 from bridge.model.configuration.settings import HttpSettings, Settings, is_loopback
 from bridge.model.swarm.service import mount_path_of, short_target
 from bridge.model.text.times import duration_text
@@ -32,7 +33,6 @@ from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import Kv
 from bridge.sources.validation import ValidationErrors, as_mapping, template_config_errors
 
-_OWNER_KEYS = ("file", "uid", "gid", "mode")
 _CONTENT_KEYS = ("format", "template", "decode")
 _PER_FILE_KEYS = (*_CONTENT_KEYS, "password_file", "stack_keys", "adopt_names")
 
@@ -42,31 +42,32 @@ def cross_key_errors(source: YamlDocument) -> list[ConfigProblem]:
     return [source.problem(key, message) for rule in _RULES for key, message in rule(source.data)]
 
 
-def config_warnings(source: YamlDocument, settings: Settings) -> tuple[str, ...]:
+def config_warnings(source: YamlDocument, desired: Desired, settings: Settings) -> tuple[str, ...]:
     """Return warnings about settings that are allowed but probably unintended."""
     warnings: list[tuple[Key, str]] = []
     url = urlsplit(settings.vault.address)
     if url.scheme == "http" and not is_loopback(url.hostname or ""):
         message = "tokens and values cross the network in clear text: use https://"
         warnings.append((("vault", "address"), message))
-    if not (as_mapping(source.data.get("secrets")) or source.data.get("trees")):
+    if not (desired.secrets or desired.trees):
         warnings.append((("secrets",), "no secret is configured, so there is nothing to do"))
     warnings += [(key, "no file matches this pattern") for key in source.unmatched]
-    warnings += _differing_file_mode_warnings(source.data)
+    warnings += _differing_file_mode_warnings(desired)
     warnings += _exposed_http_port_warnings(settings.http)
+    warnings += default_mount_warnings(source.data, desired, settings.vault)
     return tuple(str(source.problem(key, message)) for key, message in warnings)
 
 
-def _differing_file_mode_warnings(data: dict[str, Any]) -> ValidationErrors:
-    for key, entries in _find_keys_matching(data, ("secrets", "*", "services", "*")):
-        files = list(map(as_mapping, _as_list(entries)))
-        settings = {repr([file.get(name) for name in _OWNER_KEYS]) for file in files}
-        if len(settings) > len({repr(file.get("file")) for file in files}):
-            message = (
-                "Docker gives all files of one secret in a service the uid, gid and mode of the"
-                " last one: set the same values for all"
-            )
-            yield key, message
+def _differing_file_mode_warnings(desired: Desired) -> ValidationErrors:
+    for secret in desired.secrets:
+        for mapping in secret.services:
+            settings = {(file.file, file.uid, file.gid, file.mode) for file in mapping.files}
+            if len(settings) > len({file.file for file in mapping.files}):
+                message = (
+                    "Docker gives all files of one secret in a service the uid, gid and mode of the"
+                    " last one: set the same values for all"
+                )
+                yield ("secrets", secret.name, "services", mapping.service), message
 
 
 def _exposed_http_port_warnings(http: HttpSettings | None) -> ValidationErrors:

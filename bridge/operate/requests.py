@@ -354,12 +354,7 @@ class Operator:
                     hint=f"{resume} undoes the rollback" if rolled_back else "",
                 )
             lines.append(message)
-            lines += command_warnings(each, request, versions, view, spelling=self._spelling)
-        # One write, so that no cycle sees only some of them.
-        put = _request_labels(dict.fromkeys(by_secret, request), view)
-        return self._format_reply(
-            *lines, *self._write_labels_and_pause_all_if_state_lost(view, put)
-        )
+        return self._submit_requests(dict.fromkeys(by_secret, request), view, "\n".join(lines))
 
     def rotate(self, name: str, why: str, *, at_once: bool, first: bool) -> str:
         """Request a new generation of a leased credential.

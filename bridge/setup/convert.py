@@ -226,19 +226,16 @@ def _file_fields(reference: StackReference, notes: list[ConfigProblem]) -> dict[
 
 def _add_services(result: ConvertedSecrets, stack: Stack, names: Mapping[str, str]) -> None:
     """List each service in the entries that it uses; ``names`` has those by the stack's keys."""
-    for service, references in stack.services.items():
-        name = service if stack.is_running else f"{stack.name}_{service}"
-        for entry in references:
-            if entry.key in names:
-                services = result.secrets[names[entry.key]].setdefault("services", {})
-                file = _file_fields(entry, result.notes)
-                # A service with several files of one secret gets a list of them.
-                if name not in services:
-                    services[name] = file
-                elif isinstance(services[name], list):
-                    services[name].append(file)
-                else:
-                    services[name] = [services[name], file]
+    for key, references in stack.services.items():
+        service = key if stack.is_running else f"{stack.name}_{key}"
+        files_by_entry = group_by_key(
+            (names[reference.key], _file_fields(reference, result.notes))
+            for reference in references
+            if reference.key in names
+        )
+        for name, files in files_by_entry.items():
+            services = result.secrets[name].setdefault("services", {})
+            services[service] = list(files) if len(files) > 1 else files[0]
 
 
 Spec = Mapping[str, Any]

@@ -10,7 +10,6 @@ from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 _DAYS = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
-_SHORT_DAYS = tuple(day[:3] for day in _DAYS)
 _MINUTES_PER_DAY = 24 * 60
 _WEEK = 7 * 24 * 3600
 _YEAR = 54 * _WEEK
@@ -195,6 +194,6 @@ def _parse_weekdays(text: str) -> frozenset[int]:
 
 def _parse_weekday(name: str) -> int:
     for number, day in enumerate(_DAYS):
-        if name.capitalize() in (day, _SHORT_DAYS[number]):
+        if name.capitalize() in (day, day[:3]):
             return number
-    raise ValueError(f"`{name}` is not a day: {', '.join(_SHORT_DAYS)} or Mon-Fri")
+    raise ValueError(f"`{name}` is not a day: Mon, Tue, Wed, Thu, Fri, Sat, Sun or Mon-Fri")
