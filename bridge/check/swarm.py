@@ -34,7 +34,7 @@ from bridge.decide.services.files import service_files_of
 from bridge.decide.status.hand_made import report_hand_made_secrets_in_use
 from bridge.decide.versions.adoption import why_not_adoptable
 from bridge.decide.versions.target import missing_service_message
-from bridge.errors import BridgeError, Exit, NotGranted, SwarmUnreachable
+from bridge.errors import BridgeError, Exit, NotGranted
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import UNMAP_REPLACED_SECRET, USUAL_STEPS
 from bridge.model.configuration.desired import AskedBy, Desired, DesiredSecret, FileFields
@@ -93,7 +93,7 @@ def check_swarm(
     try:
         engine = swarm.version()
         info = optional(swarm.info)
-        _require_manager(info, host)
+
         locked = optional(swarm.autolock)
         view = read_swarm_view(swarm, desired.instance, now, rollout=desired.rollout)
         services = {raw["ID"]: raw for raw in swarm.services()}
@@ -172,23 +172,6 @@ def check_label_requests(desired: Desired, holds: Iterable[Hold]) -> Iterator[Fi
                 _describe_service_label(hold.service, hold.secret) if hold.service else hold.secret
             )
             yield Finding(Level.ERROR, where, f"{hold.reason}: {hold.message}", Exit.HELD)
-
-
-def _require_manager(info: Json | None, host: str) -> None:
-    """Raise ``SwarmUnreachable`` if ``info`` shows no manager; without it, later reads do."""
-    control = (info or {}).get("Swarm") or {}
-    state = control.get("LocalNodeState", "inactive")
-    if not info or (state == "active" and control.get("ControlAvailable")):
-        return
-    problem, hint = {
-        "inactive": ("is not a swarm manager", "run `docker swarm init`"),
-        "active": ("is not a swarm manager", "promote this worker with `docker node promote`"),
-        "locked": ("is locked", "run `docker swarm unlock`"),
-        "pending": ("is still connecting to its swarm", "wait for it"),
-    }.get(state, (f"cannot use its swarm ({control.get('Error')})", "see the engine's log"))
-    raise SwarmUnreachable(
-        f"the engine at {host} {problem}", hint=f"{hint}, or set `docker.host` to a manager"
-    )
 
 
 def _check_for_refused_versions(

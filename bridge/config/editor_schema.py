@@ -68,10 +68,14 @@ def _declared_docstrings(modules: set[str]) -> Iterator[tuple[tuple[str, str], s
     for module in modules:
         tree = ast.parse(inspect.getsource(sys.modules[module]))
         for class_def in (node for node in ast.walk(tree) if isinstance(node, ast.ClassDef)):
-            for statements in pairwise(class_def.body):
-                match statements:
-                    case ast.AnnAssign(ast.Name(field)), ast.Expr(ast.Constant(str(text))):
-                        yield (class_def.name, field), inspect.cleandoc(text)
+            for field, text in pairwise(class_def.body):
+                if (
+                    isinstance(field, ast.AnnAssign)
+                    and isinstance(field.target, ast.Name)
+                    and isinstance(text, ast.Expr)
+                    and isinstance(text.value, ast.Constant)
+                ):
+                    yield (class_def.name, field.target.id), inspect.cleandoc(str(text.value.value))
 
 
 def _format_field_for_json_schema(field: dict[str, Any]) -> dict[str, Any]:

@@ -108,8 +108,8 @@ def _worker(lab: Lab) -> None:
     _, engine = lab.through_proxies()
 
     def refuse(exchange: Exchange, phase: Phase) -> None:
-        if phase == Phase.BEFORE and "/info" in exchange.path:
-            raise Answer(200, b'{"Swarm": {"LocalNodeState": "active", "ControlAvailable": false}}')
+        if phase == Phase.BEFORE and exchange.path.endswith("/swarm"):
+            raise Answer(503, b'{"message": "This node is not a swarm manager."}')
 
     engine.hook = refuse
 
@@ -200,13 +200,13 @@ ERROR_CASES = {
         _worker,
         "is not a swarm manager",
         _FILE + "{n}: docker: ",
-        "`docker node promote`, or set `docker.host` to a manager",
+        "set `docker.host` to a manager",
         4,
     ),
 }
 
 
-@pytest.mark.unguarded("one case changes the answer of `/info`")
+@pytest.mark.unguarded("one case changes the answer of `/swarm`")
 @pytest.mark.parametrize("name", ERROR_CASES)
 def test_check_names_the_error_its_place_and_its_remedy(lab: Lab, name: str) -> None:
     case = ERROR_CASES[name]

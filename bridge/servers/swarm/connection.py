@@ -90,7 +90,7 @@ _NOT_A_MANAGER = (
     (
         "not a swarm manager",
         "is not a swarm manager",
-        "set `docker.host` to a manager, or run the bridge on a manager node",
+        "set `docker.host` to a manager, or run this on one; `docker swarm init` starts a swarm",
     ),
 )
 """Errors of an engine that serves no swarm requests: its phrase, our diagnosis, and the hint."""

@@ -9,9 +9,9 @@ from typing import cast
 import pytest
 
 from bridge.check import check
-from bridge.check.swarm import _require_manager, check_label_requests
+from bridge.check.swarm import check_label_requests
 from bridge.check.vault import check_vault, token_role_faults
-from bridge.errors import Exit, SwarmUnreachable
+from bridge.errors import Exit
 from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.desired import KvLease
 from bridge.model.configuration.settings import (
@@ -238,17 +238,3 @@ def test_each_label_that_cannot_be_served_is_reported() -> None:
     ]
     locations = [finding.where for finding in check_label_requests(desired_of(), holds)]
     assert locations == ["web, label vault-bridge.shop_db", "web, label vault-bridge.shop_key"]
-
-
-@pytest.mark.parametrize(
-    ("state", "words"),
-    [
-        ("inactive", "swarm init"),
-        ("locked", "swarm unlock"),
-        ("pending", "wait"),
-        ("error", "x509"),
-    ],
-)
-def test_each_state_of_an_engine_that_is_no_manager_has_its_remedy(state, words):
-    with pytest.raises(SwarmUnreachable, match=words):
-        _require_manager({"Swarm": {"LocalNodeState": state, "Error": "x509"}}, "here")
