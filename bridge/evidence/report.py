@@ -53,6 +53,8 @@ def row_of(record: Record, columns: Sequence[str] = COLUMNS) -> list[str]:
         cells["unchanged"] = "true"
         if "unchanged" not in columns:
             cells["act"] = f"{record.get('act')} (unchanged)"  # the table has no room for a column
+    if "outcome" not in columns and record.get("outcome", "done") != "done":
+        cells["act"] = f"{record.get('act')} ({record['outcome']})"  # else it reads as a success
     return [str(cells.get(column, "")) for column in columns]
 
 

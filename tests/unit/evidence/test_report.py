@@ -6,7 +6,7 @@ import io
 from hypothesis import given
 
 from bridge.evidence.reader import RecordFilter
-from bridge.evidence.report import csv_of
+from bridge.evidence.report import TABLE_COLUMNS, csv_of, row_of
 from tests.support.texts import QUICK, TEXT, VISIBLE_TEXT, markdown_texts
 from tests.unit.evidence.audit_scenes import (
     ALICE,
@@ -109,3 +109,9 @@ def test_the_table():
     by = ALICE | {"reason": ":key: \x1b[2J\nWhole"}
     records, _ = chained([record("asked", 1, 0, asked_by=by)])
     assert run("-", stdin=jsonl(records)).stdout.endswith(r":key: \x1b[2J\nWhole" + "\n")
+
+
+def test_the_table_shows_an_act_that_was_not_done_as_such():
+    done = record("mirrored", 2, 20)
+    assert "mirrored" in row_of(done, TABLE_COLUMNS)
+    assert "mirrored (refused)" in row_of(done | {"outcome": "refused"}, TABLE_COLUMNS)
