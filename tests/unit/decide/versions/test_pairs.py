@@ -337,12 +337,15 @@ def test_a_certificate_that_no_pem_reader_takes_does_not_replace_the_pair(crt):
     assert shown(proxy, "crt") == HELD
 
 
-def test_halves_with_opposite_waves_are_reported_as_held():
+def test_halves_with_opposite_waves_follow_those_of_the_first():
     proxy = Proxy(**pair(OLD))
     proxy.add_service("web", "crt", "key")
     crt, key = proxy.desired.secrets
     waves = ("api",), ("web",)
     proxy.configure(secrets=(replace(crt, waves=waves), replace(key, waves=waves[::-1])))
-    proxy.renew(**pair(NEW))
-    assert proxy.history == [pair(OLD)]
-    assert "the same `waves`" in proxy.advice("crt")
+    proxy.write(**pair(NEW))
+    proxy.seconds_pass(4)
+    assert (proxy.files(), proxy.files("web")) == (pair(NEW), pair(OLD))
+    proxy.settle()
+    assert proxy.files("web") == pair(NEW)
+    assert_renewed(proxy, pair(NEW))
