@@ -1,9 +1,12 @@
-"""Quarantine a version that was written to Vault before a rollback, but is mirrored after it.
+"""Quarantine a version that an operator's rollback covers, but that is mirrored after it.
 
 Say that somebody writes a wrong version 3, and rolls back to version 2 before the bridge has seen
 the write. Version 3 must not be rolled out afterwards. So the rollback request is stored in a label
 of `db_v2`, and `db_v3` is created with its quarantine already set. No crash of the bridge can then
 leave `db_v3` usable.
+
+A later write that changes only another field of the path is covered too: it repeats the value that
+the operator has rolled back from.
 """
 
 from __future__ import annotations
@@ -11,8 +14,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from bridge.model.stored.history import is_quarantine_from_adoption
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
+from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import Document, KvDocument, Unreadable
@@ -44,12 +49,40 @@ def rollback_requested_after_write(
         return None
     if pending and pending.refused:
         pending = None
-    if pending and any(request.do == RequestCommand.RESUME for request in (pending, *pending.then)):
-        return None  # that `resume` would not see the new quarantine
+    if _will_resume(pending):
+        return None
     for rollback in (pending, *(version.rollback for version in versions)):
         if rollback and rollback.sets_aside_unmirrored_version(write):
             return rollback
     return None
+
+
+def _will_resume(pending: OperatorRequest | None) -> bool:
+    """Return whether a `resume` is pending. It would not see the quarantine of a new version."""
+    requests = (pending, *pending.then) if pending else ()
+    return any(request.do == RequestCommand.RESUME for request in requests)
+
+
+def labels_that_continue_rollback(
+    versions: Sequence[SecretVersion], pending: OperatorRequest | None
+) -> dict[str, str]:
+    """Return the quarantines that the next version gets if it has the newest one's bytes.
+
+    These are the quarantines of `rollback` and of `docker service rollback`. A failure is not
+    passed on, since the field that the write has changed may be the cure.
+    """
+    if not versions or _will_resume(pending):
+        return {}
+    newest, *older = versions
+    labels = {}
+    for service_id, mark in newest.quarantines.items():
+        if mark.by != QuarantineCause.OPERATOR or is_quarantine_from_adoption(mark, versions):
+            continue
+        # Swarm's rollback also takes the unchanged fields of an update, and rejects no value there.
+        kept = next((v for v in older if not v.is_quarantined_for(service_id)), None)
+        if kept is None or kept in versions_with_other_bytes(newest, older):
+            labels[quarantine_label_name(service_id)] = mark.write()
+    return labels
 
 
 def quarantine_labels_for_rollback(rollback: OperatorRequest) -> dict[str, str]:

@@ -23,6 +23,7 @@ from itertools import pairwise
 from bridge.decide.versions.approvals import is_damage_approved, reference_versions_for_damage_check
 from bridge.decide.versions.docker_names import taken_name_of_version
 from bridge.decide.versions.late_writes import (
+    labels_that_continue_rollback,
     quarantine_labels_for_rollback,
     rollback_requested_after_write,
 )
@@ -461,7 +462,13 @@ def _with_create_action(
     if rollback := rollback_requested_after_write(current, target.versions, pending):
         labels = {**creation.labels, **quarantine_labels_for_rollback(rollback)}
         creation = replace(creation, labels=labels)
-    return replace(target, create=creation)
+    elif swarm.pending_request(RequestCommand.ROLLBACK, target.secret.name):
+        # This version may repeat a value that the rollback is about to set aside.
+        message = "the rollback is carried out first"
+        hold = _make_hold(target.secret, Reason.LOOKING_AGAIN, message, waits=True)
+        return replace(target, hold=hold)
+    inherited = labels_that_continue_rollback(target.versions, pending)
+    return replace(target, create=replace(creation, labels_if_unchanged=inherited))
 
 
 def needs_recreating(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> bool:

@@ -64,6 +64,7 @@ class CreateSecret:
     Attributes:
         secret: The secret's name in the configuration.
         labels: The labels of the new Docker secret.
+        labels_if_unchanged: Its further labels if it has the bytes of ``preceding``.
         former: Id and name of an existing Docker secret of the same version, or None. If its bytes
             turn out to be equal, nothing is created.
         earlier: Ids and names of earlier versions, newest first. The first that has the new
@@ -90,6 +91,7 @@ class CreateSecret:
     labels: Mapping[str, str]
     reason: Reason
     why: str
+    labels_if_unchanged: Mapping[str, str] = field(default_factory=dict)
     former: tuple[str, str] | None = None
     earlier: tuple[tuple[str, str], ...] = ()
     files: Mapping[str, Mapping[str, StoredFile]] = field(default_factory=dict)
