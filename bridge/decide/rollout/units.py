@@ -12,19 +12,25 @@ their try together. Versions are a unit if any of these ties them, directly or t
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping
-from dataclasses import replace
+from itertools import takewhile
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding, waves_for
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.versions.pairs import Files, files_of_service, holds_to_keep_pairs, split_pairs
+from bridge.decide.versions.pairs import (
+    Files,
+    files_of_service,
+    holds_to_keep_pairs,
+    secrets_paired_with,
+    split_pairs,
+    steps_to_release,
+)
 from bridge.decide.versions.writes import unmirrored_writes, writes_between
-from bridge.model.advice.step import Shell, Step
 from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.marks import FAILURE_CAUSES
+from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 
@@ -73,7 +79,10 @@ def _ties_of_due_versions(rollout: ServiceRollout) -> _Ties:
             continue
         newest = target.versions[0]
         has_failed = newest.is_quarantined_for(rollout.service.id, *FAILURE_CAUSES)
-        if not binding.swap and (has_failed or (is_resumed and newest.rolled_back)):
+        # A rollback takes only its own field, but the others get no later value without it.
+        is_rewritten = newest.since is not None and newest.since.version < newest.identity.version
+        is_rolled_back = newest.is_quarantined_for(rollout.service.id, QuarantineCause.OPERATOR)
+        if not binding.swap and (has_failed or (is_rolled_back and (is_resumed or is_rewritten))):
             due = newest
         ties[name] = set() if due == binding.current else _ties_of(rollout, due)
         ties[name].update(unmirrored_writes(target))
@@ -126,23 +135,12 @@ def hold_incomplete_units(rollout: ServiceRollout) -> None:
             swarm=swarm,
             service=rollout.service.name,
         )
-        rollout.defer_changes(_as_lasting_if_waves_are_opposite(rollout, h) for h in pair_holds)
+        rollout.defer_changes(pair_holds)
     if not 0 < len(rollout.ready) < len(bindings):
         return
     if holds := [*_hold_new_versions(rollout), *_hold_rollbacks(rollout)]:
         rollout.defer_changes(holds)
         hold_incomplete_units(rollout)  # an urgent change may be left as half of a pair
-
-
-def _as_lasting_if_waves_are_opposite(rollout: ServiceRollout, hold: Hold) -> Hold:
-    """Return the hold on half of a pair, as one that needs an operator if no wave can ever end."""
-    half = rollout.bindings[hold.secret]
-    waiting = (
-        rollout.bindings[h.secret] for h in rollout.holds if h.reason == Reason.WAITING_FOR_WAVE
-    )
-    if any(_have_opposite_waves(half, other, rollout.context) for other in waiting):
-        return replace(hold, waits=False, steps=(Step("give both halves the same `waves`"),))
-    return hold
 
 
 def _good_files_that_it_lacks(rollout: ServiceRollout) -> Files:
@@ -191,9 +189,22 @@ def _hold_for_other_secret(
         reason = causes[0].reason if is_brief else Reason.WAITING_FOR_TURN
         return binding.make_hold(reason, f"{message}: {causes[0].message}", waits=True)
     why = next((cause.message for cause in causes if not cause.waits), why_not_due)
-    status = Shell(("vault-bridge", "status", name), only_shows=True)
-    steps = (Step(f"see what holds {name}", status),)
+    steps = steps_to_release(rollout.bindings[name].target)
     return binding.make_hold(Reason.WAITING_FOR_TURN, f"{message}: {why}", steps=steps)
+
+
+def follows_waves_of_other_half(rollout: ServiceRollout, binding: Binding) -> bool:
+    """Return whether half of a pair passes its waves, since those of the other half are opposite.
+
+    The half that the configuration lists first decides the order.
+    """
+    earlier = takewhile(lambda other: other is not binding, rollout.bindings.values())
+    opposed = {
+        b.name for b in earlier if b.swap and _have_opposite_waves(b, binding, rollout.context)
+    }
+    if not (opposed and binding.current):
+        return False
+    return not opposed.isdisjoint(secrets_paired_with(binding.current, rollout.context.swarm))
 
 
 def _have_opposite_waves(one: Binding, other: Binding, context: Context) -> bool:

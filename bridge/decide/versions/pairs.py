@@ -135,7 +135,7 @@ def holds_to_keep_pairs(
         else:
             return result
         for name in sorted(split.moving):
-            result.append(_hold_for_split(name, service, split, cause))
+            result.append(_hold_for_split(name, service, split, cause, targets))
             del remaining[name]
 
 
@@ -173,16 +173,33 @@ def _cause_of_split(
     return None
 
 
-def _hold_for_split(name: str, service: str, split: Split, cause: Hold | None) -> Hold:
+def steps_to_release(target: SecretTarget) -> Steps:
+    """Return the advice for another secret, which waits because this one is held."""
+    name, newest = target.secret.name, target.newest
+    steps = [
+        Step(f"see what holds {name}", Shell(("vault-bridge", "status", name), only_shows=True))
+    ]
+    if target.hold and target.hold.reason == Reason.FIELD_MISSING:
+        when = "its field is gone for good"
+        steps.append(Step(f"take {name} out of the configuration", when=when, then=True))
+    elif newest and newest.quarantined:
+        command = Shell(("vault-bridge", "retry" if newest.has_failed else "resume", name))
+        when = "its value is right"
+        steps.append(Step(f"let {newest.docker_name} go along", command, when=when, then=True))
+    return tuple(steps)
+
+
+def _hold_for_split(
+    name: str, service: str, split: Split, cause: Hold | None, targets: Mapping[str, SecretTarget]
+) -> Hold:
     hold = Hold(secret=name, service=service, reason=Reason.CONTENT_DAMAGED, message=split.fault)
     if cause:
-        status = Shell(("vault-bridge", "status", cause.secret), only_shows=True)
         return replace(
             hold,
             reason=cause.reason if cause.reason in _SHARED_REASONS else Reason.WAITING_FOR_TURN,
             message=f"it is half of a pair, and waits for {cause.secret}: {cause.message}",
             waits=cause.waits,
-            steps=() if cause.waits else (Step(f"see what holds {cause.secret}", status),),
+            steps=() if cause.waits else steps_to_release(targets[cause.secret]),
         )
     steps: Steps = (
         Step("write a corrected value", Write(corrects=True)),
@@ -198,6 +215,8 @@ def _hold_for_split(name: str, service: str, split: Split, cause: Hold | None) -
 
 def would_break_pair(version: SecretVersion, swarm: SwarmView) -> bool:
     """Return whether a version breaks a service's pair even beside its other secrets' newest."""
+    if not any(each.keys for each in swarm.versions_of(version.instance, version.secret)):
+        return False
     for files in _files_of_services_with(version, swarm):
         newest = {name: swarm.versions_of(v.instance, name)[0] for (name, _), v in files.items()}
         changes = newest | {version.secret: version}

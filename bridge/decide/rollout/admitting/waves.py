@@ -23,6 +23,7 @@ from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.service import RolloutOutlook, ServiceRollout, outlook_of
 from bridge.decide.rollout.situations.harmful_restart import is_restart_held
 from bridge.decide.rollout.situations.placement import has_no_node_to_try_version_on
+from bridge.decide.rollout.units import follows_waves_of_other_half
 from bridge.decide.services.observed import is_bridge_service
 from bridge.decide.services.trials import (
     can_be_proved_only_via_alias,
@@ -131,6 +132,8 @@ def _hold_until_earlier_waves_have_baked(
             continue  # every wave has passed
         if not comes_last and wave_index_of(rollout.service.name, waves) <= pending_wave.wave:
             continue  # it is this service's turn
+        if follows_waves_of_other_half(rollout, binding):
+            continue
         if is_exempt_from(Gate.WAVE, binding):
             rollout.add_notice_if_expiry_overrides_hold(binding, pending_wave.why)
         else:

@@ -27,6 +27,7 @@ from bridge.decide.rollout.binding.rollback import (
 )
 from bridge.decide.services.files import ServiceFiles, file_conflict_hold, service_files_of
 from bridge.decide.services.outage import should_retry_as_repair
+from bridge.decide.versions.pairs import would_break_pair
 from bridge.decide.versions.target import SecretTarget, needs_recreating
 from bridge.model.advice.step import (
     Step,
@@ -340,7 +341,9 @@ def _with_damage_and_repair(
     if fails_on_value_declared_unused(binding.service, binding.target, current, files, context):
         binding = replace(binding, fails_on_unused_value=True)
     damage = spec_damage_of(binding.service, binding.target, current, files, context)
-    if damage is None:
+    # A newly listed service starts with the pair in use, if the newest half has to wait.
+    first = None if files.references else binding.candidate
+    if damage is None and not (first and would_break_pair(first, swarm)):
         return binding
     binding = replace(binding, damage=damage)
     if (
@@ -351,7 +354,7 @@ def _with_damage_and_repair(
         and wanted.order == current.order
     ):
         return replace(binding, is_repair=True)  # the same value, from its alias or mirrored again
-    unchanged = replace(binding, files=files, swap=None, hold=None, is_repair=True)
+    unchanged = replace(binding, files=files, swap=None, hold=None, is_repair=bool(damage))
     for version in versions_that_may_repair_spec(binding.service, binding.target, current):
         if version == wanted and binding.swap:
             return replace(binding, is_repair=True)

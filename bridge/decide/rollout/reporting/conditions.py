@@ -21,6 +21,7 @@ from bridge.decide.rollout.situations.jobs import (
 )
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
 from bridge.decide.versions.adoption import advice_for_adoption_quarantine
+from bridge.decide.versions.pairs import files_of_service, split_pairs
 from bridge.model.advice.step import (
     Command,
     Step,
@@ -420,7 +421,7 @@ def _describe_failed_version(
     failure = failure_of(failed, service.id if on_service else "", rollout.context.swarm)
     text = f"{failure.sentence()}."
     if current == failed:
-        return f"{text} A rollback is due."
+        return f"{text} {_describe_due_rollback(rollout, binding)}"
     if current is None:
         return text
     former = str(current.name)
@@ -433,6 +434,14 @@ def _describe_failed_version(
     if rollout.status.lacks_tasks:
         return f"{text} The service is back on {former}, but not all its tasks are up."
     return f"{text} The service is back on {former}."
+
+
+def _describe_due_rollback(rollout: ServiceRollout, binding: Binding) -> str:
+    changes = {name: b.wanted for name, b in rollout.bindings.items() if b.swap}
+    for split in split_pairs(files_of_service(rollout.service, rollout.context.swarm), changes):
+        if binding.name in split.moving:
+            return f"The service keeps it, since a rollback would break its pair: {split.fault}."
+    return "A rollback is due."
 
 
 def _report_failed_operator_rollback(rollout: ServiceRollout, binding: Binding) -> None:

@@ -12,6 +12,7 @@ from bridge.servers.label_writes import write_labels
 from tests.model.harness.operated import Operated, entry
 from tests.model.harness.proxy import Proxy
 from tests.support.fakes import POISON
+from tests.support.status_documents import build_status_documents
 
 OLD, NEW, TYPO = ["u1", "p1"], ["u2", "p2"], ["u2", POISON]
 
@@ -196,3 +197,75 @@ def test_no_deploy_gets_one_field_while_another_service_has_yet_to_prove_the_oth
     assert has_deployed
     assert bench.alias("user") == ("u1" if is_stuck else "u2")
     assert bench.condition("user").state == (State.HELD if is_stuck else State.SYNCED)
+
+
+def outcomes_of_newest_write(bench):
+    """Return what the status in Vault says of the newest write, by secret."""
+    documents = build_status_documents(bench.desired, bench.look_at_all(), bench.plan).documents
+    outcomes = {name: documents[f"secrets/{name}"].outcomes for name in bench.entries()}
+    return {name: max(each, key=lambda o: o.version).state for name, each in outcomes.items()}
+
+
+@pytest.mark.parametrize("is_at_once", [False, True])
+def test_a_write_of_another_field_does_not_end_a_rollback(is_at_once):
+    bench = Login(entry("token", "db"))
+    bench.rotate("db", pw="p2")
+    bench.run("rollback pw")
+    if not is_at_once:
+        bench.settle()
+    for token in ("t2", "t3", "t4"):
+        bench.rotate("db", token=token)
+        assert bench.values == [*OLD, token]
+        assert bench.condition("pw").reason == Reason.SET_ASIDE
+        assert outcomes_of_newest_write(bench)["pw"] == "held"
+    assert bench.alias("pw") == "p1"
+    assert ["u1", "p2", "t2"] not in bench.specs
+
+    bench.run("resume pw --wait")
+    assert bench.values == ["u1", "p2", "t4"]
+
+
+def test_nor_does_it_end_a_rollback_in_swarm():
+    bench = Login(entry("token", "db"))
+    bench.rotate("db", pw="p0")  # so that the previous spec names no alias
+    bench.rotate("db", pw="p2")
+    bench.swarm.roll_back(bench.api)
+    bench.settle()
+    bench.rotate("db", token="t2")
+    assert bench.values == ["u1", "p0", "t2"]
+    bench.rotate("db", pw="p3")
+    assert bench.values == ["u1", "p3", "t2"]
+    assert bench.reasons("user", "pw", "token") == {Reason.UP_TO_DATE}
+
+
+def test_a_correction_waits_for_the_field_of_its_write_that_is_still_rolled_back():
+    bench = Login()
+    bench.rotate("db", user="u2", pw="p2")
+    bench.run("rollback user")
+    bench.run("rollback pw --wait")
+    bench.rotate("db", pw="p3")
+    assert bench.values == OLD
+    assert "`vault-bridge resume user`" in bench.advice("pw")
+    bench.run("resume user --wait")
+    assert bench.specs[-2:] == [OLD, ["u2", "p3"]]
+
+
+def test_a_failed_value_is_tried_with_the_next_write_which_may_be_its_cure():
+    bench = Login(entry("token", "db"))
+    bench.rotate("db", pw=POISON)
+    bench.rotate("db", token="t2")
+    bench.settle()
+    assert bench.values == [*OLD, "t2"]
+    assert outcomes_of_newest_write(bench)["pw"] == "failed"
+
+
+def test_a_field_that_is_dropped_for_good_names_the_way_out():
+    bench = Login(entry("token", "db"))
+    bench.vault.put("db", {"user": "u1", "pw": "p2"})
+    bench.settle()
+    assert bench.values == [*OLD, "t1"]
+    assert "take token out of the configuration" in bench.advice("pw")
+    bench.configure(secrets=bench.desired.secrets[:2])
+    bench.settle()
+    assert bench.values[:2] == ["u1", "p2"]
+    assert bench.reasons("user", "pw") == {Reason.UP_TO_DATE}

@@ -349,3 +349,45 @@ def test_halves_with_opposite_waves_follow_those_of_the_first():
     proxy.settle()
     assert proxy.files("web") == pair(NEW)
     assert_renewed(proxy, pair(NEW))
+
+
+def test_a_newly_listed_service_gets_the_pair_in_use_while_a_half_is_held():
+    proxy = Proxy(**pair(OLD))
+    proxy.renew(crt=NEW.cert)
+    proxy.add_service("web", "crt", "key")
+    assert proxy.files("web") == pair(OLD)
+    assert shown(proxy, "crt") == HELD
+    proxy.renew(key=NEW.key)
+    assert proxy.files("web") == pair(NEW)
+    assert_renewed(proxy, pair(NEW))
+
+
+def test_a_write_of_another_field_does_not_bring_a_rolled_back_pair_again():
+    proxy = Proxy(path="tls", **pair(OLD, token="t1"))
+    proxy.renew(**pair(NEW))
+    proxy.run("rollback crt --wait")
+    proxy.renew(token="t2")
+    assert proxy.files() == pair(OLD, token="t2")
+
+
+def test_a_corrected_certificate_names_the_retry_of_its_key():
+    proxy = Proxy(**pair(OLD))
+    proxy.swarm.rejected.add(NEW.cert)
+    proxy.renew(**pair(NEW))
+    corrected = make_pair("www.example.net", ISSUER, key=NEW.private_key)
+    proxy.renew(crt=corrected.cert)
+    assert "`vault-bridge retry key`" in proxy.advice("crt")
+    proxy.run("retry key")
+    proxy.settle()
+    assert_renewed(proxy, pair(corrected))
+
+
+def test_no_rollback_is_announced_that_would_break_the_pair():
+    proxy = Proxy(action="pause", **pair(OLD))
+    proxy.swarm.rejected.add(NEW.cert)
+    proxy.write(**pair(NEW))
+    proxy.vault.destroy("key", 1)
+    proxy.settle()
+    assert proxy.files() == pair(NEW)
+    assert "is due" not in proxy.condition("crt").message
+    assert "would break its pair" in proxy.condition("crt").message
