@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from bridge import encode
-from bridge.cli.completion import complete_configured_names, complete_unmapped_names
+from bridge.cli.completion import complete_configured_names
 from bridge.cli.output import say, say_nothing
 from bridge.cli.shared import (
     Duration,
@@ -505,7 +505,7 @@ def approve(
 
 
 @_as_request_command(wait=None)
-@click.argument("name", shell_complete=complete_unmapped_names)
+@click.argument("name")
 def forget(operator: Operator, *, name: str, reason: str) -> str:
     """Remove the versions of a secret that is no longer in the configuration.
 
