@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from bridge.decide.versions.rollback_targets import requested_rollback_target
 from bridge.model.stored.history import is_quarantine_from_adoption
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
@@ -74,13 +75,18 @@ def labels_that_continue_rollback(
     if not versions or _will_resume(pending):
         return {}
     newest, *older = versions
+    others = versions_with_other_bytes(newest, older)
+    if pending and pending.do == RequestCommand.ROLLBACK and not pending.refused:
+        # This very cycle writes its quarantines.
+        is_left = requested_rollback_target(versions, pending) in others
+        return quarantine_labels_for_rollback(pending) if is_left else {}
     labels = {}
     for service_id, mark in newest.quarantines.items():
         if mark.by != QuarantineCause.OPERATOR or is_quarantine_from_adoption(mark, versions):
             continue
         # Swarm's rollback also takes the unchanged fields of an update, and rejects no value there.
         kept = next((v for v in older if not v.is_quarantined_for(service_id)), None)
-        if kept is None or kept in versions_with_other_bytes(newest, older):
+        if kept is None or kept in others:
             labels[quarantine_label_name(service_id)] = mark.write()
     return labels
 

@@ -462,11 +462,6 @@ def _with_create_action(
     if rollback := rollback_requested_after_write(current, target.versions, pending):
         labels = {**creation.labels, **quarantine_labels_for_rollback(rollback)}
         creation = replace(creation, labels=labels)
-    elif swarm.pending_request(RequestCommand.ROLLBACK, target.secret.name):
-        # This version may repeat a value that the rollback is about to set aside.
-        message = "the rollback is carried out first"
-        hold = _make_hold(target.secret, Reason.LOOKING_AGAIN, message, waits=True)
-        return replace(target, hold=hold)
     inherited = labels_that_continue_rollback(target.versions, pending)
     return replace(target, create=replace(creation, labels_if_unchanged=inherited))
 

@@ -211,18 +211,19 @@ def test_a_write_of_another_field_does_not_end_a_rollback(is_at_once):
     bench = Login(entry("token", "db"))
     bench.rotate("db", pw="p2")
     bench.run("rollback pw")
-    if not is_at_once:
-        bench.settle()
-    for token in ("t2", "t3", "t4"):
+    if is_at_once:
+        bench.vault.put("db", {"user": "u1", "pw": "p2", "token": "t0"})
+    bench.settle()
+    for token in ("t2", "t3"):
         bench.rotate("db", token=token)
         assert bench.values == [*OLD, token]
         assert bench.condition("pw").reason == Reason.SET_ASIDE
         assert outcomes_of_newest_write(bench)["pw"] == "held"
     assert bench.alias("pw") == "p1"
-    assert ["u1", "p2", "t2"] not in bench.specs
+    assert [spec for spec in bench.specs if "p2" in spec] == [["u1", "p2", "t1"]]
 
     bench.run("resume pw --wait")
-    assert bench.values == ["u1", "p2", "t4"]
+    assert bench.values == ["u1", "p2", "t3"]
 
 
 def test_nor_does_it_end_a_rollback_in_swarm():
