@@ -59,3 +59,10 @@ def test_three_quick_typos_cost_no_more_tasks_than_one_and_the_correction_arrive
     working = [sum(task.works for task in each.tasks) for each in day.record.seconds["api"]]
     assert min(working) >= row.count - (row.update != "delay-10s")
     assert day.bridge.plan.conditions[0].reason in (Reason.UP_TO_DATE, Reason.BAKING)
+
+
+def test_the_successor_of_a_revoked_value_does_not_wait_for_a_task_that_is_late():
+    row = Row.named("3-tasks,start-first,check-30-10-10,unhealthy,second-key-revoked")
+    day = Day(row, Sidecar(row, checks_reuse=True))
+    day.run_until(150)
+    assert day.record.seconds["api"][-1].works

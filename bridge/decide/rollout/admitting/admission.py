@@ -285,7 +285,22 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     needs_proof = (is_try or is_on_alias) and not is_proved
     has_baked = rollout.baked or (rollout.observed.is_past_short_bake and not needs_proof)
     baking = status.baked_at is not None and not has_baked
-    return status.in_flight or baking or rollout.verdict_pending
+    is_moving = status.in_flight and (is_try or not _has_update_stalled_after_first_task(rollout))
+    return is_moving or baking or rollout.verdict_pending
+
+
+def _has_update_stalled_after_first_task(rollout: ServiceRollout) -> bool:
+    """Return whether a `start-first` update has brought one task up, and the next one is late.
+
+    Its spec has run, so another secret's value may have been revoked since. That secret's new
+    version then need not wait minutes for the health check, and its update stops no task.
+    """
+    starts = [task.created for task in rollout.observed.tasks if task.is_starting]
+    if rollout.service.stops_first or not (starts and rollout.observed.watch.up_since):
+        return False
+    due = task_start_deadline(rollout, min(starts))
+    rollout.wake.append(due)
+    return rollout.context.now >= due
 
 
 def _replaces_open_version(rollout: ServiceRollout) -> bool:

@@ -73,6 +73,28 @@ def test_another_secret_waits_only_for_the_start_of_a_long_bake(seconds, expecte
     assert sent(plan) == expected
 
 
+@pytest.mark.parametrize(
+    ("running", "age", "stops_first", "expected"),
+    [
+        ("db_v2", 200, False, [["key_v2"]]),
+        ("db_v2", 20, False, []),
+        ("db_v2", 200, True, []),
+        ("db_v1", 200, False, []),
+    ],
+)
+def test_another_secret_joins_an_update_that_has_stalled(running, age, stops_first, expected):
+    secrets = [*versions("db", GOOD, rolled("db_v1")), *versions("key", GOOD, {})]
+    update = {"update": UpdateState.UPDATING, "desired_tasks": 2, "stops_first": stops_first}
+    service = service_of("api", "db_v2", "key_v1", **update)
+    late = {"state": "starting", "created": NOW - age, "state_at": NOW - age}
+    tasks = [
+        task_of(service, running, "key_v1"),
+        task_of(service, "db_v2", "key_v1", number=2, **late),
+    ]
+    world = world_of({PATH: document(2), KEY: document(2)}, secrets, [service], tasks)
+    assert sent(plan_of(BOTH, world)) == expected
+
+
 def test_newer_version_of_the_candidate_takes_other_changes_along() -> None:
     """Otherwise, rotating one secret constantly would keep the others waiting."""
     db, key = versions("db", GOOD, rolled("db_v1"), {}), versions("key", GOOD, {})
