@@ -171,6 +171,7 @@ def test_a_service_is_named_even_if_the_error_quotes_its_name():
     condition = Condition(
         name="db", message="", vault_version=1, running_version=1, services=(service,), **degraded
     )
+    condition = replace(condition, cause=Reason.FIELD_MISSING)
     holds = [Hold(secret="db", reason=Reason.FIELD_MISSING, message="no field")]
     first, second, step = message_and_step_lines(condition, holds=holds)
     assert (first[:11], second[:4]) == ("db on api: ", "db: ")
