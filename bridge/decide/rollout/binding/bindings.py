@@ -663,7 +663,8 @@ def rollback_if_newer_version_is_held(
     if binding.is_rollback or current is None:
         return None
     rollback = None
-    if current.is_quarantined_for(service.id, *FAILURE_CAUSES):
+    has_failed_elsewhere = current.failed_service_ids and not service.desired_tasks
+    if current.is_quarantined_for(service.id, *FAILURE_CAUSES) or has_failed_elsewhere:
         newer = {version.id for version in target.versions if current.order < version.order}
         without_newer = replace(target, retired_ids=target.retired_ids | newer)
         rollback = rollback_target(service, without_newer, current, swarm)
