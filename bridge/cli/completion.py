@@ -1,24 +1,14 @@
-"""Shell completion: the shell's script, and the names of secrets.
-
-A user who presses Tab expects a quick answer or none, so nothing here prints an error or blocks for
-long.
-"""
+"""Shell completion: the shell's script, and the names of secrets."""
 
 from __future__ import annotations
-
-import os
-import threading
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing, suppress
 
 import click
 from click.shell_completion import BashComplete, CompletionItem, FishComplete, ZshComplete
 
 from bridge.cli.shared import DEFAULT_CONFIG, Options, command, print_json
+from bridge.errors import ConfigError
 
 SHELLS = {"bash": BashComplete, "zsh": ZshComplete, "fish": FishComplete}
-COMPLETION_TIMEOUT = 2.0
-"""Timeout in seconds for collecting names."""
 
 
 _ZSH_PREAMBLE = "(( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i }"
@@ -49,59 +39,14 @@ def completion(options: Options, *, shell: str) -> None:
 def complete_configured_names(
     context: click.Context, _: click.Parameter, prefix: str
 ) -> list[CompletionItem]:
-    """Offer the names of the secrets in the configuration."""
-    return _completions_within_timeout(context, prefix, _configured_secret_names)
-
-
-def complete_unmapped_names(
-    context: click.Context, _: click.Parameter, prefix: str
-) -> list[CompletionItem]:
-    """Offer the names of mirrored secrets that are missing from the configuration."""
-    return _completions_within_timeout(context, prefix, _mirrored_names_without_entry)
-
-
-def _completions_within_timeout(
-    context: click.Context, prefix: str, names_for_config: Callable[[str], Iterable[str]]
-) -> list[CompletionItem]:
-    import bridge.config.yaml_file  # noqa: F401 - on a busy machine, this alone exceeds the timeout
+    """Offer the names of the secrets in the configuration, which need not be valid."""
+    from bridge.config.yaml_file import read_with_includes
 
     options = context.obj
     file = (options.config if isinstance(options, Options) else "") or DEFAULT_CONFIG
-    candidates: list[str] = []
-
-    def read_names() -> None:
-        with suppress(Exception):
-            candidates.extend(names_for_config(file))
-
-    thread = threading.Thread(target=read_names, daemon=True)
-    thread.start()
-    thread.join(COMPLETION_TIMEOUT)
-    return [CompletionItem(name) for name in sorted(set(candidates)) if name.startswith(prefix)]
-
-
-def _configured_secret_names(file: str) -> Iterator[str]:
-    """Yield the configured names. Validation is skipped, as it takes longer than reading.
-
-    The names of a tree's secrets are in no file, so they are read from the swarm.
-    """
-    from bridge.config.yaml_file import read_with_includes
-
-    data = read_with_includes(file).data
-    yield from data.get("secrets") or ()
-    if data.get("trees"):
-        yield from _mirrored_names_without_entry(file)
-
-
-def _mirrored_names_without_entry(file: str) -> set[str]:
-    from bridge.config import load
-    from bridge.model.versions.labels import origin_of
-    from bridge.servers.swarm import Swarm
-
-    # `Options.load` would print warnings, which the shell would offer as names.
-    configuration = load(file, os.environ)
-    with closing(Swarm(configuration.settings.docker)) as swarm:
-        labels = [secret["Spec"].get("Labels") or {} for secret in swarm.secrets()]
-    origins = filter(None, map(origin_of, labels))
-    desired = configuration.desired
-    mirrored = {origin.secret for origin in origins if origin.instance == desired.instance}
-    return mirrored - {secret.name for secret in desired.secrets}
+    try:
+        secrets = read_with_includes(file).data.get("secrets")
+    except ConfigError:
+        return []  # the shell would offer the error's words as names
+    names = sorted(secrets) if isinstance(secrets, dict) else []
+    return [CompletionItem(name) for name in names if name.startswith(prefix)]
