@@ -12,7 +12,7 @@ from bridge.model.reporting.findings import Level
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import STACK_LABEL
-from bridge.report.status.aliases import alias_summaries, services_restarted_by_next_deploy
+from bridge.report.status.aliases import alias_summaries
 from tests.support.builders import NOW, desired_of, secret_of, service_of, wanted, world_of
 
 
@@ -35,8 +35,8 @@ def test_a_deploy_restarts_the_services_of_stacks_that_have_left_the_alias():
         service_of("deployed", "db", stack="blog"),
         service_of("by_hand", "db_v2"),
     )
-    assert services_restarted_by_next_deploy("db", swarm, "default") == ["api", "migrate"]
     (line,) = alias_summaries("db", swarm, "default")
+    assert list(line.restarts) == ["api", "migrate"]
     assert "restarts api, migrate" in str(line)
 
 
