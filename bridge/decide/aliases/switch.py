@@ -369,10 +369,10 @@ class _AliasSwitch:
         """Plan to recreate the aliases that an interrupted switch has removed.
 
         This is for a switch that cannot continue now. The missing aliases get the version that the
-        secret's remaining aliases still hold.
+        secret's remaining aliases still hold. The alias of a field that this version lacks waits.
         """
         held = self._aliases.held
-        if not self._aliases.missing or held is None or held == self._version:
+        if held is None or held == self._version or not self._missing_aliases_of(held):
             return EMPTY_DECISION
         if self._target.why_withheld(held) or why_value_unavailable(
             held, self._target, self._context
@@ -380,11 +380,16 @@ class _AliasSwitch:
             return EMPTY_DECISION
         return self._plan_switch(held, (), ())
 
+    def _missing_aliases_of(self, version: SecretVersion) -> list[tuple[str, str]]:
+        files = version.as_stored_in_labels.files
+        return [(file, name) for file, name in self._aliases.missing if file in files]
+
     def _plan_switch(
         self, version: SecretVersion, outdated: tuple[Alias, ...], unchanged: tuple[Alias, ...]
     ) -> Decision:
         secret = self._target.secret
-        created = (*self._aliases.missing, *((alias.file, alias.name) for alias in outdated))
+        missing = self._missing_aliases_of(version)
+        created = (*missing, *((alias.file, alias.name) for alias in outdated))
         names = ", ".join((*(name for _, name in created), *(alias.name for alias in unchanged)))
         why = (
             f"the alias {names} gets {version.name.docker_name or version.name.with_version_word()}"

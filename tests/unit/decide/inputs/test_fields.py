@@ -60,6 +60,19 @@ def test_a_rotation_restarts_only_the_services_that_mount_the_field(shop, added)
     assert not shop.holds
 
 
+def test_the_alias_of_an_added_field_waits_while_a_deploy_delays_the_switch(shop):
+    shop.fields |= {"KEY": "key-2", "MAIL": "new"}
+    shop.vault.put("swarm/api", shop.fields)
+    while sum(version.is_rollout_complete for version in shop.look().versions) < 2:
+        shop.tick()
+        shop.cycle()
+    shop.deploy("late", "KEY")
+    shop.cycles_come_to_rest()
+    assert shop.mounted("late") == {"KEY": "key-2"}
+    assert shop.aliases() == {f"shop_api_{field}": value for field, value in shop.fields.items()}
+    assert not shop.holds
+
+
 def test_a_rollback_past_an_added_field_restores_the_other_aliases(shop):
     shop.patch(KEY="key-2", MAIL="new")
     Operator(shop.swarm, shop.desired, clock=shop.clock).rollback("shop_api", 1, "")
