@@ -225,7 +225,15 @@ class Model(Claims, Withdrawals):
                     QuarantineCause.SERVICE,
                 ):
                     started = {s for s, secret in self.started() if secret == version.id}
-                    assert started & ({service_id} if service_id else started), (version, mark)
+                    has_started = started & ({service_id} if service_id else started)
+                    assert has_started or self.shares_a_verdict(version, service_id), (
+                        version,
+                        mark,
+                    )
+
+    def shares_a_verdict(self, version: SecretVersion, service_id: str) -> bool:
+        """Return whether a version is part of a unit in a service, and a task failed on a part."""
+        return False
 
     def nothing_is_good_that_no_task_has_run(self) -> None:
         """Services that are scaled to 0 prove nothing."""

@@ -6,7 +6,7 @@ from functools import cache
 
 from bridge.model.stored.requests import RequestCommand
 from tests.model.harness.runs import EITHER, step
-from tests.model.judges.pairs import WholePairs
+from tests.model.judges.pairs import WholePairs, fits
 from tests.model.models.deploy_models import KvStack
 from tests.model.models.kv_model import Model
 from tests.model.models.machine import CANARY
@@ -89,6 +89,14 @@ class Pairs(WholePairs, Model):
         for path, request in self.look().operator_requests.items():
             if request.do == RequestCommand.ROLLBACK:
                 super().a_rollback_is_requested(path, by_name=by_name and path == name)
+
+    def shares_a_verdict(self, version, service_id):
+        if service_id in (self.ids["a"], self.ids["c"]):
+            return False  # each has only one half
+        self.ledger.update()
+        own = self.ledger.files[version.id].value.text
+        failed = (self.ledger.files[secret_id].value.text for secret_id in self.failed)
+        return any(other == own or fits(own, other) or fits(other, own) for other in failed)
 
     def services_recover(self):
         """A half may wait for the other, so only the last rotation must reach every service."""
