@@ -363,10 +363,13 @@ def _failure_elsewhere_to_avoid(
 
 
 def _rollback_from_version_that_failed_elsewhere(case: _RollbackInput, why: str) -> Rollback | None:
+    newest = _newest_allowed_version(case)
+    has_newer = newest is not None and case.current.order < newest.order
+    if has_newer and case.current.keys:
+        return None  # the other half of a pair may have no way back, so the newer version is first
     # This restarts no task, so it does not wait to see whether a newer version may follow at once.
     rollback = _rollback_from_first_matching_rule(_TARGET_RULES_WHEN_FAILED_ELSEWHERE, case, why)
-    newest = _newest_allowed_version(case)
-    if rollback or (newest and case.current.order < newest.order):
+    if rollback or has_newer:
         return rollback
     return Rollback(why)
 
