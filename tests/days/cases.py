@@ -97,7 +97,7 @@ CASES = {
 }
 
 WITH_EXCEPTIONS = {
-    "the first rollback of a service that is down brings the cure along": (
+    "the cure joins an update whose next task is late": (
         "3-tasks,start-first,check-30-10-10,unhealthy,leak,second-key-revoked,force,"
         "after-10s,forces"
     ),
@@ -113,7 +113,7 @@ WITH_EXCEPTIONS = {
         "3-tasks,rollback,3-attempts,check-30-10-10,unhealthy,pool,leak,wrong,second-key,"
         "deploy,after-10s,redeploys"
     ),
-    "a repeated rollback brings the cure along": (
+    "the cure joins an update that `--force` has stalled": (
         "start-first,check-30-10-10,unhealthy,leak,second-key-revoked,force,during"
     ),
     "a restart during the bake hides no outage": (

@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 
+from tests.support.pem import OLD
 from tests.support.processes import eventually
 from tests.support.requirements import vault_binary
 
@@ -57,3 +58,11 @@ def test_adopt_and_check_name_the_damage_of_a_first_version(lab):
     lab.secret("db", {})
     assert "decode: base64" in _words(lab.run("adopt", code=3).stderr)
     assert "U+FFFD" in lab.cli("check", "--values", code=None)
+
+
+def test_check_names_a_field_that_has_lost_its_certificate(lab):
+    _put(lab, OLD.cert.encode())
+    lab.secret("db", {})
+    lab.sync()
+    _put(lab, b"tls.crt")
+    assert "ContentDamaged" in lab.cli("check", "--values", code=3)

@@ -214,3 +214,18 @@ def test_forget_removes_an_unconfigured_secret(lab: Lab) -> None:
 
 def _error(lab: Lab, code: int, *arguments: str) -> str:
     return lab.run(*arguments, code=code).stderr
+
+
+def test_rollback_outlasts_a_write_of_another_field(lab: Lab) -> None:
+    first = lab.rotate("db")
+    lab.service("api", replicas=1)
+    lab.secret("db", {"api": {"target": "db"}})
+    lab.sync()
+    second = lab.rotate("db")
+    lab.sync()
+    lab.cli("rollback", lab.name("db"))
+    lab.cli("sync", code=3)
+    lab.vault.write(lab.mount, "db", password=second, host="another")
+    lab.cli("sync", code=3)
+    assert lab.status(code=3)["db"]["reason"] == "SetAside"
+    assert lab.swarm.read(lab.name("api"), "db") == [first]
