@@ -27,6 +27,7 @@ READERS = {
     "rollout/assessing/status.py",
     "rollout/judging/verdict.py",
     "rollout/units.py",
+    "versions/late_writes.py",
     "versions/operators.py",
 }
 
