@@ -80,13 +80,19 @@ def _ties_of_due_versions(rollout: ServiceRollout) -> _Ties:
         newest = target.versions[0]
         has_failed = newest.is_quarantined_for(rollout.service.id, *FAILURE_CAUSES)
         # A rollback takes only its own field, but the others get no later value without it.
-        is_rewritten = newest.since is not None and newest.since.version < newest.identity.version
         is_rolled_back = newest.is_quarantined_for(rollout.service.id, QuarantineCause.OPERATOR)
-        if not binding.swap and (has_failed or (is_rolled_back and (is_resumed or is_rewritten))):
+        if not binding.swap and (
+            has_failed or (is_rolled_back and (is_resumed or _is_repeat(newest)))
+        ):
             due = newest
         ties[name] = set() if due == binding.current else _ties_of(rollout, due)
         ties[name].update(unmirrored_writes(target))
     return ties
+
+
+def _is_repeat(version: SecretVersion) -> bool:
+    """Return whether the write that made a version left the secret's bytes unchanged."""
+    return version.since is not None and version.since.version < version.identity.version
 
 
 def rest_of_failed_unit(rollout: ServiceRollout, binding: Binding) -> list[SecretVersion]:

@@ -180,12 +180,20 @@ def steps_to_release(target: SecretTarget) -> Steps:
         Step(f"see what holds {name}", Shell(("vault-bridge", "status", name), only_shows=True))
     ]
     if target.hold and target.hold.reason == Reason.FIELD_MISSING:
-        when = "its field is gone for good"
-        steps.append(Step(f"take {name} out of the configuration", when=when, then=True))
+        steps.append(
+            Step(
+                f"take {name} out of the configuration",
+                when="its field is gone for good",
+                then=True,
+            )
+        )
     elif newest and newest.quarantined:
         command = Shell(("vault-bridge", "retry" if newest.has_failed else "resume", name))
-        when = "its value is right"
-        steps.append(Step(f"let {newest.docker_name} go along", command, when=when, then=True))
+        steps.append(
+            Step(
+                f"let {newest.docker_name} go along", command, when="its value is right", then=True
+            )
+        )
     return tuple(steps)
 
 

@@ -272,8 +272,7 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     if not status.changes:
         return False
     # A suspect has one try, and would get the blame for a version that joined it before its proof.
-    marks = (change.version.quarantines.get(rollout.service.id) for change in status.changes)
-    is_try = any(mark and mark.tried for mark in marks)
+    is_try = _is_trying_suspect(rollout)
     # An alias is switched early so that a proof is no longer interrupted. Another change would
     # restart the tasks twice more.
     is_on_alias = any(rollout.bindings[change.secret].on_alias for change in status.changes)
@@ -287,6 +286,11 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     baking = status.baked_at is not None and not has_baked
     is_moving = status.in_flight and (is_try or not _has_update_stalled_after_first_task(rollout))
     return is_moving or baking or rollout.verdict_pending
+
+
+def _is_trying_suspect(rollout: ServiceRollout) -> bool:
+    marks = (c.version.quarantines.get(rollout.service.id) for c in rollout.status.changes)
+    return any(mark and mark.tried for mark in marks)
 
 
 def _has_update_stalled_after_first_task(rollout: ServiceRollout) -> bool:

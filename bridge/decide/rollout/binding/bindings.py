@@ -341,9 +341,7 @@ def _with_damage_and_repair(
     if fails_on_value_declared_unused(binding.service, binding.target, current, files, context):
         binding = replace(binding, fails_on_unused_value=True)
     damage = spec_damage_of(binding.service, binding.target, current, files, context)
-    # A newly listed service starts with the pair in use, if the newest half has to wait.
-    first = None if files.references else binding.candidate
-    if damage is None and not (first and would_break_pair(first, swarm)):
+    if damage is None and not _must_start_with_pair_in_use(binding, swarm):
         return binding
     binding = replace(binding, damage=damage)
     if (
@@ -366,6 +364,12 @@ def _with_damage_and_repair(
         if _with_hold_if_guard_would_refuse(repair, entries, context).swap:
             return replace(binding, repair=replace(repair, postponed=binding))
     return binding
+
+
+def _must_start_with_pair_in_use(binding: Binding, swarm: SwarmView) -> bool:
+    """Return whether a service is newly listed, while the newest version lacks its other half."""
+    first = None if binding.files.references else binding.candidate
+    return first is not None and would_break_pair(first, swarm)
 
 
 def _with_retry_that_may_end_outage(
