@@ -17,6 +17,7 @@ from functools import partial
 
 from bridge.apply.aliases import AliasSwitcher, IssuedCredentialValues
 from bridge.apply.content_dates import (
+    FieldComparer,
     content_dates_of,
     version_that_introduced_content,
     versions_replaced_by,
@@ -30,7 +31,6 @@ from bridge.apply.contents import (
     stored_files,
 )
 from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_template
-from bridge.apply.field_record import FieldComparer
 from bridge.apply.key_labels import KeyLabeller
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager

@@ -3,16 +3,22 @@
 Say that version 4 changes `password`, and version 5 only the field `note`. The file with the
 password is then as old as version 4, which is the age that ``max_age`` checks. Its content is
 unchanged since version 4, so ``wait`` can still confirm that rotation.
+
+The engine can only say whether a whole file is equal. Where that does not settle a field, the
+earlier version is read from Vault.
 """
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
+from contextlib import suppress
 from dataclasses import replace
 
 from bridge.apply.contents import ContentComparer, FileContents
-from bridge.apply.version_reader import ReadVersion
-from bridge.errors import ContentRefused, VaultError
-from bridge.model.content.payload import render_files
+from bridge.apply.version_reader import ReadVersion, field_names_in_vault, read_kv_fields
+from bridge.errors import ContentRefused, VaultError, VaultRefused
+from bridge.model.content.fields import fields_as_strings
+from bridge.model.content.payload import fields_used, render_files
 from bridge.model.cycle.actions import CreateSecret
 from bridge.model.stored.content_dates import ContentDates, FieldRecord
 from bridge.model.stored.docker_secret import StoredFile
@@ -150,3 +156,235 @@ def versions_replaced_by(
         # A write to another field continues the rotation, whose own Docker secret may be pruned.
         replaced = {entry.id: entry for entry in preceding.replaces} | replaced
     return list(replaced.values())
+
+
+_MAX_VERSIONS_COMPARED = 10
+_MAX_FILES_COMPARED = 10
+"""The number of changed files that the engine compares each with each."""
+
+
+class FieldComparer:
+    """Makes the record of a new version's fields. Its methods raise ``VaultError``."""
+
+    def __init__(
+        self,
+        action: CreateSecret,
+        fields: Mapping[str, object],
+        files: ContentComparer,
+        read: ReadVersion,
+    ) -> None:
+        self._action = action
+        content = action.content
+        self._safe_names = set() if content.every_field else set(fields_used(content) or ())
+        for version in action.earlier_content.versions:
+            if version.fields:
+                self._safe_names.update(version.fields.dates, version.fields.unread)
+        self._values = self._with_safe_names(fields)
+        self._files = files
+        self._read = read
+        self._names_by_file: dict[str, tuple[str, ...]] = {}
+        named = self._values.keys() & fields.keys()
+        for file, file_content in content.by_file.items():
+            used = fields_used(file_content)
+            if file in named or not content.every_field:
+                self._names_by_file[file] = tuple(sorted(named if used is None else used & named))
+
+    def _with_safe_names(self, fields: Mapping[str, object]) -> dict[str, str]:
+        """Return the values, with a placeholder for each name that may itself be a secret value.
+
+        `vault kv patch PATH c2VjcmV0dA==` takes all before the first `=` for a field's name.
+        """
+        values = _comparable_values(fields)
+        unsafe = [f for f in values.keys() - self._safe_names if not values[f].strip("=")]
+        for number, name in enumerate(unsafe, start=1):
+            del values[name]
+            values[f"(field {number} without a value)"] = ""
+        return values
+
+    def record(self) -> FieldRecord:
+        """Return the record for the label ``fields``."""
+        action = self._action
+        names = set[str]().union(*self._names_by_file.values())
+        versions = action.earlier_content.versions
+        for version in versions:
+            is_copy = version.identity == action.identity
+            if is_copy and version.fields and version.fields.dates.keys() == names:
+                return version.fields  # `resync` changes no value
+
+        # A version that failed or was overtaken has replaced nothing.
+        others = [version for version in versions if version.identity != action.identity]
+        worked = [v for v in others if v.counts_as_working and not v.is_quarantined_for_all]
+        compared = [*versions[:_MAX_VERSIONS_COMPARED], *worked[:1]]
+        record = FieldRecord(
+            dates=dict(sorted(self._dates(names, compared).items())),
+            unread=tuple(sorted(self._values.keys() - names)),
+            files=self._names_by_file if action.content.files else {},
+            added=tuple(sorted(self._values)),
+        )
+        if not others:
+            return record
+        record = self._with_changes_since((worked or others)[0], record)
+        return self._with_fate_of_values([*worked[:1], *compared], record)
+
+    def _with_fate_of_values(
+        self, versions: Collection[SecretVersion], record: FieldRecord
+    ) -> FieldRecord:
+        """Add which values of the earlier versions are gone, and which are in another field now."""
+        gone: dict[str, tuple[str, ...]] = {}
+        moved: dict[str, dict[str, str]] = {}
+        is_vault_failing = False
+        for version in {version.id: version for version in versions}.values():
+            is_equal = self._compare_files(version, set(record.dates))
+            names = set(version.fields.dates if version.fields else record.dates)
+            if version.fields and all(map(is_equal.get, names)):
+                continue
+            try:
+                fields = None if is_vault_failing else read_kv_fields(version, self._read)
+            except VaultError:
+                fields, is_vault_failing = None, True  # this must not hold up a rotation
+            if fields is None:
+                holders = self._holders_by_files(version, is_equal)
+            else:
+                names.update(() if version.fields else record.removed)
+                holders = self._holders(names, _comparable_values(fields))
+            for name, holder in sorted(holders.items()):
+                if holder is None:
+                    gone[version.id] = (*gone.get(version.id, ()), name)
+                else:
+                    moved.setdefault(version.id, {})[name] = holder
+        return replace(record, gone=gone, moved=moved)
+
+    def _holders(self, names: set[str], former: Mapping[str, str]) -> dict[str, str | None]:
+        """Return for each field that lost its value which field has it now; None if none has."""
+        # All the path's fields count, since another secret or swarm may read any of them.
+        name_by_value = {value: name for name, value in self._values.items() if value}
+        return {
+            name: name_by_value.get(former[name])
+            for name in names.intersection(former)
+            if former[name] != self._values.get(name)
+        }
+
+    def _holders_by_files(
+        self, version: SecretVersion, is_equal: Mapping[str, bool]
+    ) -> dict[str, str | None]:
+        """Return what the engine can tell of ``_holders``, for a version that cannot be read."""
+        files = {
+            file: content.field
+            for file, content in self._action.content.by_file.items()
+            if content.field in self._values and not is_equal.get(content.field or "")
+        }
+        if len(files) > _MAX_FILES_COMPARED:
+            return {}
+        stored = version.available_files
+        holders: dict[str, str | None] = {}
+        for file, name in files.items():
+            if name in is_equal and file in stored:
+                equal = (f for f in files if self._files.has_same_value(stored[file], f))
+                holders[name] = next(map(files.get, equal), None)
+
+        return holders | self._lasting_moves(version)
+
+    def _lasting_moves(self, version: SecretVersion) -> dict[str, str]:
+        """Return the moves that were seen while a version could be read, and still hold."""
+        previous = self._action.earlier_content.versions[0]
+        moves = previous.fields.moved.get(version.id, {}) if previous.fields else {}
+        is_kept = self._compare(previous, self._values.keys() & moves.values())
+        lasting = {to for to in self._values if is_kept.get(to, True)}
+        return {name: to for name, to in moves.items() if to in lasting}
+
+    def _with_changes_since(self, former: SecretVersion, record: FieldRecord) -> FieldRecord:
+        identity, known_names = self._action.identity, self._names_in(former)
+        former_names = known_names or set(self._values)
+        dates, replaced = dict(record.dates), {}
+        was_read = dates.keys() & (former.fields.dates if former.fields else former_names)
+        is_equal = self._compare(former, was_read)
+        for name in sorted(was_read):
+            date = self._date_in(former, name)
+            if is_equal.get(name, dates[name] == date):
+                continue
+            replaced[name] = date
+            if dates[name] == date:  # as of two hand-made secrets from the same moment
+                dates[name] = identity.created
+        uncompared = tuple(sorted(replaced.keys() - is_equal.keys()))
+        return replace(
+            record,
+            dates=dates,
+            former=former.as_replaced_version(identity),
+            replaced=replaced,
+            added=tuple(sorted(self._values.keys() - former_names)),
+            removed=tuple(sorted(former_names - self._values.keys())),
+            uncompared=uncompared,
+            # A misspelt patch cannot have carried a value over from a hand-made secret.
+            maybe_added=() if known_names or former.identity.is_hand_made else uncompared,
+        )
+
+    def _dates(self, names: set[str], versions: Collection[SecretVersion]) -> dict[str, str]:
+        """Return when Vault first had each value."""
+        dates: dict[str, str] = {}
+        recorded: set[str] = set()
+        for version in versions:
+            is_equal = self._compare(version, names - recorded)
+            for name in filter(is_equal.get, is_equal):
+                date = self._date_in(version, name)
+                if version.fields and name in version.fields.dates:
+                    dates[name] = date  # equal values must have the very same date
+                    recorded.add(name)
+                else:
+                    dates[name] = min(dates.get(name, date), date, key=parse_nanoseconds)
+
+        # A value may also come from a version that was pruned, or never mirrored.
+        in_vault = sorted({*self._action.earlier_content.in_vault, *self._action.unmirrored})
+        undated = names - recorded
+        with suppress(VaultError):  # an age must never hold up a rotation
+            for identity in in_vault:
+                if not undated:
+                    break
+                with suppress(VaultRefused):  # deleted since it was listed
+                    values = _comparable_values(self._read(identity) or {})
+                    for name in [f for f in undated if values.get(f) == self._values[f]]:
+                        known = dates.get(name, identity.created)
+                        dates[name] = min(known, identity.created, key=parse_nanoseconds)
+                        undated.remove(name)
+        return dict.fromkeys(names, self._action.identity.created) | dates
+
+    def _compare(self, version: SecretVersion, names: set[str]) -> dict[str, bool]:
+        """Return whether each field has its value in ``version``; leave it out if unknown."""
+        is_equal = self._compare_files(version, names)
+        if names > is_equal.keys() and (fields := read_kv_fields(version, self._read)) is not None:
+            values = _comparable_values(fields)
+            return {name: values.get(name) == self._values[name] for name in names} | is_equal
+        return is_equal
+
+    def _compare_files(self, version: SecretVersion, names: set[str]) -> dict[str, bool]:
+        content, stored = self._action.content, version.available_files
+        is_equal: dict[str, bool] = {}
+        for file, file_content in content.by_file.items():
+            in_file = names.intersection(self._names_by_file.get(file, ()))
+            if not in_file or file not in stored:
+                continue
+            if self._files.has_same_value(stored[file], file):
+                is_equal |= dict.fromkeys(in_file, True)
+            elif file_content.field is not None and version.shape in ("", content.shape):
+                is_equal.setdefault(file_content.field, False)  # the file is that field alone
+        return is_equal
+
+    def _date_in(self, version: SecretVersion, name: str) -> str:
+        if version.fields and name in version.fields.dates:
+            return version.fields.dates[name]
+        if version.fields or version.shape not in ("", self._action.content.shape):
+            return version.identity.created  # its files may be older, but lack this field
+        # Without a record, each of its values is at least as old as its youngest file.
+        dates = self._action.earlier_content.dates[version.id]
+        return max(dates.files.values(), key=parse_nanoseconds)
+
+    def _names_in(self, version: SecretVersion) -> set[str]:
+        """Return the fields that the path had in ``version``; empty if they are unknown."""
+        if version.fields:
+            return {*version.fields.dates, *version.fields.unread}
+        names = field_names_in_vault(version, self._action.content, self._read)
+        fields = read_kv_fields(version, self._read) if names else None
+        return set(self._with_safe_names({f: v for f, v in (fields or {}).items() if f in names}))
+
+
+def _comparable_values(fields: Mapping[str, object]) -> dict[str, str]:
+    return {name: text.rstrip("\r\n") for name, text in fields_as_strings(fields).items()}

@@ -19,7 +19,7 @@ from bridge.model.versions.documents import PathList, Unreadable
 from bridge.model.versions.source import InvalidatedBy
 from bridge.observe.vault import requests, trigger
 from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP
-from bridge.observe.vault.pace import PollLoad, PollLoadShare, PollPeriods, poll_periods_for
+from bridge.observe.vault.schedule import PollLoad, PollLoadShare, PollPeriods, poll_periods_for
 from bridge.report.terminal.rows import counted
 from bridge.report.vault_status.documents import HEARTBEAT_INTERVAL
 from bridge.servers.vault import Vault

@@ -38,7 +38,6 @@ from bridge.setup.redis import REDIS_GIST, looks_like_redis, redis_warning, sett
 
 Json = Mapping[str, Any]
 
-_NANO = 1_000_000_000
 
 _LONGEST_WAIT_FOR_STOP = 60.0
 """Seconds after which Swarm starts a new task although the old one has not stopped."""
@@ -126,7 +125,7 @@ def advice_to_survive_wrong_value(
     keys = []
     if not 0 < parallelism_of(update) < max(tasks, 2):
         keys.append("parallelism: 1")
-    if update.get("Delay", 0) < _UPDATE_DELAY * _NANO:
+    if update.get("Delay", 0) < _UPDATE_DELAY * 1e9:
         keys.append(f"delay: {_UPDATE_DELAY}s")
     fixes = ["`replicas: 2`"] if tasks == 1 else []
     if keys:
@@ -197,7 +196,7 @@ def _message_that_deploy_restarts_service_again(aliases: Sequence[str]) -> str:
 
 
 def _slow_stop_advice(container: Json) -> Iterator[tuple[str, str]]:
-    grace = container.get("StopGracePeriod", 0) / _NANO
+    grace = container.get("StopGracePeriod", 0) / 1e9
     paths = ", ".join(mount["Target"] for mount in mounts_shared_with_next_task(container))
     if paths and grace >= _LONGEST_WAIT_FOR_STOP:
         message = (
@@ -210,8 +209,8 @@ def _slow_stop_advice(container: Json) -> Iterator[tuple[str, str]]:
 
 def _slow_health_check_advice(check: Json, timeout: float) -> Iterator[tuple[str, str]]:
     """Yield a warning if a sound task may become healthy only after its rollout has failed."""
-    interval = check.get("Interval", 0) / _NANO or _DEFAULT_HEALTH_INTERVAL
-    needed = check.get("StartPeriod", 0) / _NANO + interval
+    interval = check.get("Interval", 0) / 1e9 or _DEFAULT_HEALTH_INTERVAL
+    needed = check.get("StartPeriod", 0) / 1e9 + interval
     if needed >= timeout:
         message = (
             f"its health check may need {duration_text(needed)} (`start_period` and one"

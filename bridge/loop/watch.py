@@ -31,7 +31,7 @@ from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.watcher import SwarmWatcher
 from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP, LeaseLookups
-from bridge.observe.vault.pace import LOOKUP_SHARE_OF_RPS
+from bridge.observe.vault.schedule import LOOKUP_SHARE_OF_RPS
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.observe.verifier import Verifier
 from bridge.runtime.clock import Clock

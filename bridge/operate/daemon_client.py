@@ -33,11 +33,10 @@ from bridge.model.cycle.snapshot import (
 )
 from bridge.model.cycle.world import World
 from bridge.model.swarm.view import SwarmView
-from bridge.model.vault.view import VaultView
+from bridge.model.vault.view import VaultView, means_vault_unavailable
 from bridge.model.versions.labels import read_source, source_label
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.read import read_swarm_view
-from bridge.observe.vault.cache import means_vault_unavailable
 from bridge.observe.vault.schedule import LONGEST_PERIOD, poll_period_per_path
 from bridge.servers.swarm import Swarm
 

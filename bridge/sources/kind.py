@@ -18,7 +18,7 @@ Besides the abstract methods, a kind implements those of its category:
 1. *Versioned* (Vault keeps versions). The source: ``current`` and ``inferred``, which commands
    without access to Vault use. The kind: ``read_metadata``, which returns the versions of a path
    (``KvDocument``), and ``read_version``.
-2. *Leased*, with leases. The source: ``leased``, ``role_name``, ``lease_prefix``. The kind:
+2. *Leased*, with leases. The source: ``leased``, ``role_name``. The kind:
    ``read_metadata``, which returns the lease durations of a role (``RoleDocument``).
    ``LeasingKind`` has the rest: ``prepare``, and ``custody_rules``, by which ``policy`` and
    ``check`` know of leases.

@@ -10,7 +10,7 @@ from urllib.parse import unquote, urlsplit
 import pytest
 
 from bridge.model.text.times import parse_seconds
-from bridge.observe.vault.pace import LOOKUP_PERIOD
+from bridge.observe.vault.schedule import LOOKUP_PERIOD
 from tests.docs.pages import blocks, for_a_test, sections, steps
 from tests.docs.stack_site import DATABASE, site  # noqa: F401 - a fixture
 from tests.support.inbox import WebInbox

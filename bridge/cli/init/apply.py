@@ -1,10 +1,16 @@
-"""Carries out `init --apply`. Only this part of `init` needs the clients of the servers."""
+"""The writes of `init --apply`: policies and roles to Vault, and the credential to its store.
+
+The credential is the bridge's AppRole login. It goes into files that only their owner can read, or
+into Docker secrets, and is never printed. Only this part of `init` needs the servers' clients.
+"""
 
 from __future__ import annotations
 
+import os
+import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -12,16 +18,6 @@ import click
 
 from bridge import encode
 from bridge.cli.init import environment
-from bridge.cli.init.grant import (
-    SECRET_ID,
-    CredentialStore,
-    FileCredentialStore,
-    PendingVaultSetup,
-    SwarmCredentialStore,
-    mount_warnings,
-    open_vault_setup,
-    read_admin_token,
-)
 from bridge.cli.init.questions import (
     InitOptions,
     credential_files,
@@ -31,12 +27,24 @@ from bridge.cli.init.stack import (
     ExistingLogin,
     operator_swarm_client,
 )
-from bridge.cli.output import say
+from bridge.cli.output import file_has_content, say, write_atomically
+from bridge.cli.shared import unreadable_as_usage_error
+from bridge.cli.wait.environment import with_sudo_hint
 from bridge.config import Configuration
+from bridge.config.kv_mounts import kv_mounts
+from bridge.errors import AnswerLost, BridgeError, Exit, VaultRefused
+from bridge.model.configuration.settings import VaultSettings
+from bridge.model.content.payload import Concealed
+from bridge.model.reasons import Reason
 from bridge.model.text.times import duration_text
 from bridge.model.versions.labels import INSTANCE
 from bridge.model.versions.names import is_named_like_hand_made_version
 from bridge.report.policy import rules
+from bridge.report.policy.hcl import VaultWrite
+from bridge.report.policy.rules import login_role_path, setup_writes
+from bridge.runtime.text_files import read_text
+from bridge.servers.swarm import Swarm
+from bridge.servers.vault.admin import VaultAdminClient
 from bridge.setup.first_config import (
     PREFIX,
     Answers,
@@ -158,3 +166,328 @@ def _login_summary_and_next_steps(
                 "docker", "secret", "create", name, files.get(part, "FILE")
             )
             yield f"Store its {part} in the swarm: {create_command}"
+
+
+OWNER_ONLY_MODE = 0o600
+ROLE_ID, SECRET_ID, CA = "role_id", "secret_id", "ca"
+
+_READ_BACK_PAUSES = (0.0, 0.5, 1.5)
+"""Seconds before each try to read a write back, since a standby may lag behind."""
+
+
+class ConflictsWithExisting(BridgeError):
+    """An existing policy, role or credential conflicts with the new one; nothing was written."""
+
+    exit_code = Exit.HELD
+
+
+@dataclass(frozen=True, slots=True)
+class FileCredentialStore:
+    """Files that only their owner can read."""
+
+    paths: dict[str, Path]
+
+    def has(self, part: str) -> bool:
+        """Return whether the file exists already."""
+        return os.path.lexists(self.paths[part])
+
+    def holds(self, part: str, data: bytes) -> bool:
+        """Return whether the file contains this value."""
+        return file_has_content(self.paths[part], data)
+
+    def put(self, part: str, data: bytes) -> None:
+        """Write the file."""
+        write_atomically(self.paths[part], data, OWNER_ONLY_MODE)
+
+    def name(self, part: str) -> str:
+        """Return the file's name, for messages."""
+        return f"file {self.paths[part]}"
+
+
+class SwarmCredentialStore:
+    """Docker secrets, which nobody can read back. Existing ones stay as they are."""
+
+    def __init__(self, swarm: Swarm, names: dict[str, str]) -> None:
+        self._swarm = swarm
+        self._names = names
+        self._existing_names = {secret["Spec"]["Name"] for secret in swarm.secrets()}
+
+    def has(self, part: str) -> bool:
+        """Return whether the Docker secret exists already."""
+        return self._names[part] in self._existing_names
+
+    def holds(self, part: str, _data: bytes) -> bool:
+        """Return whether the Docker secret exists; its content is assumed to be this value."""
+        return self.has(part)
+
+    def put(self, part: str, data: bytes) -> None:
+        """Create the Docker secret; if the answer is lost, check whether it exists (I13)."""
+        name = self._names[part]
+        try:
+            self._swarm.create_secret(name, Concealed(data), {})
+        except AnswerLost:
+            if all(secret["Spec"]["Name"] != name for secret in self._swarm.secrets()):
+                raise
+
+    def name(self, part: str) -> str:
+        """Return the Docker secret's name, for messages."""
+        return f"Docker secret {self._names[part]}"
+
+
+CredentialStore = FileCredentialStore | SwarmCredentialStore
+"""A store for the parts of the bridge's own credential: role id, secret id and CA."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class PendingVaultSetup:
+    """The writes that give the bridge its rights in Vault and its credential.
+
+    Attributes:
+        new: Policies and roles that Vault lacks, or that the token may not read.
+        unreadable: Those that the token may not read.
+        other: Those that Vault has with other values, each with the fields that differ.
+        same: Those that Vault already has with the same values.
+        role: API path of the AppRole; empty for other login methods.
+        missing: The parts of the credential that have to be written.
+    """
+
+    admin: VaultAdminClient = field(repr=False)
+    store: CredentialStore
+    new: tuple[VaultWrite, ...]
+    other: tuple[tuple[VaultWrite, tuple[str, ...]], ...]
+    same: tuple[VaultWrite, ...]
+    role: str
+    missing: tuple[str, ...]
+    ca: bytes
+    unreadable: tuple[VaultWrite, ...] = ()
+
+    def preview_lines(self) -> Iterator[str]:
+        """Yield a preview of the writes, without any secret value."""
+        for write in self.new:
+            if write in self.unreadable:
+                yield f"Warning: your token may not read {write.path}. If it exists, it is replaced"
+            else:
+                yield f"Vault: {write.path}: new"
+        for write, fields in self.other:
+            yield f"Vault: {write.path}: another {', '.join(fields)}"
+        for write in self.same:
+            yield f"Vault: {write.path}: already up to date"
+        parts = (*((ROLE_ID, SECRET_ID) if self.role else ()), *((CA,) if self.ca else ()))
+        for part in parts:
+            state = "new" if part in self.missing else "already exists, and is kept"
+            yield f"{self.store.name(part)}: {state}"
+
+    def carry_out(self, log: Callable[[str], None]) -> None:
+        """Write each item separately, so that a second run can continue after an error.
+
+        Raises ``VaultError``, ``SwarmError`` and ``click.UsageError``, none with a value.
+        """
+        for write in (*self.new, *(write for write, _ in self.other)):
+            self.admin.write(write.path, dict(write.fields))
+            if _read_back(self.admin, write):
+                log(f"Vault: {write.path}: written")
+            else:
+                log(
+                    f"Warning: {write.path} was sent, but your token may not read it back. If a"
+                    " control group holds that write, Vault lacks it: see `vault-bridge check`"
+                )
+        if CA in self.missing:
+            self.store.put(CA, self.ca)
+            log(f"{self.store.name(CA)}: written")
+        if ROLE_ID in self.missing:
+            self.store.put(ROLE_ID, self.admin.role_id(self.role).encode())
+            log(f"{self.store.name(ROLE_ID)}: written")
+        if SECRET_ID in self.missing:
+            secret_id = self.admin.new_secret_id(self.role)
+            try:
+                self.store.put(SECRET_ID, secret_id.value.reveal())
+            except BaseException:
+                self.admin.destroy_secret_id(self.role, secret_id)  # unstored, and may never expire
+                raise
+            log(f"{self.store.name(SECRET_ID)}: written")
+
+
+def _read_back(admin: VaultAdminClient, write: VaultWrite) -> bool:
+    """Return whether a write is confirmed; False if the token may not read it.
+
+    A control group without a ``ttl`` holds a write, and answers as if it had succeeded. Raises
+    ``VaultRefused`` if Vault lacks the write.
+    """
+    for pause in _READ_BACK_PAUSES:
+        time.sleep(pause)
+        try:
+            stored = admin.find(write.path)
+        except VaultRefused as error:
+            if error.reason != Reason.PERMISSION_DENIED:
+                raise
+            return False
+        if stored is not None and not write.differing_fields(stored):
+            return True
+    raise VaultRefused(
+        Reason.VAULT_REFUSED,
+        f"Vault has accepted the write to {write.path}, but does not show it",
+        hint="a control group probably holds it. Repeat this command with a token whose policy has"
+        " no `control_group`",
+    )
+
+
+@contextmanager
+def open_vault_setup(
+    configuration: Configuration,
+    token: str,
+    store: CredentialStore,
+    ca: str,
+    *,
+    force: bool,
+    connection: VaultSettings,
+) -> Iterator[PendingVaultSetup]:
+    """Compare the wanted policies and roles with Vault's, and yield the pending writes.
+
+    Args:
+        ca: File on this machine with Vault's private CA; empty if there is none.
+        force: Whether to overwrite policies and roles that differ.
+        connection: How this command reaches Vault.
+
+    Raises:
+        ConflictsWithExisting: Something differs in Vault, or an existing credential belongs to
+            another role.
+        VaultError: Vault gives no usable answer, or denies the request.
+    """
+    vault = configuration.settings.vault
+    role = login_role_path(vault) if vault.auth.secret_id else ""
+    with closing(VaultAdminClient(connection, token)) as admin:
+        wanted = setup_writes(configuration.desired, vault)
+        new, existing, unreadable = _compare_with_vault(admin, wanted)
+        missing = _credential_parts_to_write(admin, role, store, force=force) if role else ()
+        data = b""
+        if isinstance(store, SwarmCredentialStore) and ca:
+            with unreadable_as_usage_error(ca):
+                data = read_text(ca).encode()
+            missing += () if store.has(CA) else (CA,)
+        grant = PendingVaultSetup(
+            admin=admin,
+            store=store,
+            new=new,
+            other=tuple((write, fields) for write, fields in existing if fields),
+            same=tuple(write for write, fields in existing if not fields),
+            role=role,
+            missing=missing,
+            ca=data,
+            unreadable=unreadable,
+        )
+        if not force:
+            _refuse_to_overwrite(grant)
+        yield grant
+
+
+def _refuse_to_overwrite(grant: PendingVaultSetup) -> None:
+    """Raise ``ConflictsWithExisting`` if a write may replace the settings of another bridge."""
+    if grant.other:
+        paths = (f"{write.path} ({', '.join(fields)})" for write, fields in grant.other)
+        conflict = f"Vault has different settings: {'; '.join(paths)}"
+    elif grant.unreadable and ROLE_ID in grant.missing and grant.admin.role_id(grant.role):
+        path = grant.unreadable[0].path
+        conflict = f"{grant.role} exists, and your token may not read {path} to compare it"
+    else:
+        return
+    raise ConflictsWithExisting(
+        conflict,
+        hint="if another bridge uses it, choose another `instance`. Otherwise"
+        " overwrite it with --force. Nothing was written",
+    )
+
+
+def _compare_with_vault(
+    admin: VaultAdminClient, wanted: tuple[VaultWrite, ...]
+) -> tuple[
+    tuple[VaultWrite, ...], list[tuple[VaultWrite, tuple[str, ...]]], tuple[VaultWrite, ...]
+]:
+    """Return the new writes, the existing ones with their differing fields, and unreadable ones.
+
+    Those that the token may not read count as new too.
+    """
+    new, existing = [], []
+    denials: dict[VaultWrite, VaultRefused] = {}
+    for write in wanted:
+        try:
+            stored = admin.find(write.path)
+        except VaultRefused as error:
+            if error.reason != Reason.PERMISSION_DENIED:
+                raise
+            denials[write] = error
+            if write.path.startswith("sys/auth/"):
+                # An auth method cannot be written a second time, and the token may well be dead.
+                raise next(iter(denials.values())) from None
+            stored = None
+        if stored is None:
+            new.append(write)
+        else:
+            existing.append((write, write.differing_fields(stored)))
+    return tuple(new), existing, tuple(denials)
+
+
+def _credential_parts_to_write(
+    admin: VaultAdminClient, role: str, store: CredentialStore, *, force: bool
+) -> tuple[str, ...]:
+    """Return the parts of the credential that have to be written."""
+    role_id = admin.role_id(role)
+    if role_id and store.holds(ROLE_ID, role_id.encode()):
+        return () if store.has(SECRET_ID) else (SECRET_ID,)
+    existing = [store.name(part) for part in (ROLE_ID, SECRET_ID) if store.has(part)]
+    if existing and not force:
+        raise ConflictsWithExisting(
+            f"{', '.join(existing)}: already exists, and does not belong to this role in Vault",
+            hint="remove it, overwrite a file with --force, or set `vault.policy` to the name"
+            " of its role. Nothing was written",
+        )
+    return ROLE_ID, SECRET_ID
+
+
+def read_admin_token(file: str, variable: str) -> str:
+    """Return the token that an option names. Raises ``click.UsageError``, without the token."""
+    if bool(file) == bool(variable):
+        raise click.UsageError("give either --admin-token-file or --admin-token-env")
+    with unreadable_as_usage_error(file):
+        text = read_text(file).strip() if file else os.environ.get(variable, "").strip()
+    if not text or not all("!" <= letter <= "~" for letter in text):
+        if file:
+            raise click.UsageError(f"{file} holds no token")
+        raise click.UsageError(with_sudo_hint(f"${variable} holds no token", os.environ))
+    return text
+
+
+_ANOTHER_MOUNT = "To use another mount, repeat `init` with --mount PATH and --force"
+_EDIT_MOUNT = "To use another mount, correct `mount` in the configuration"
+
+
+def mount_warnings(
+    admin: VaultAdminClient, configuration: Configuration, *, existing: bool
+) -> Iterator[str]:
+    """Yield a warning for each mount of the configuration that is not known to be KV v2.
+
+    None of them refuses: Vault hides a mount from a token that has no rights in it.
+
+    Args:
+        existing: Whether the configuration is the user's own, which `init` does not write again.
+    """
+    remedy = _EDIT_MOUNT if existing else _ANOTHER_MOUNT
+    for mount in sorted(kv_mounts(configuration.desired, configuration.settings.vault)):
+        serving, engine = admin.mount_of(f"{mount}/data")
+        if not engine:
+            problem = (
+                f"Vault has no mount {mount}/, or hides it because your token has no rights in it."
+                " `vault secrets list` shows the mounts"
+            )
+        elif serving != mount:
+            problem = f"{mount}/ is not a mount, but a folder in {serving}/"
+        elif engine in ("kv1", "generic"):
+            upgrade = encode.shell("vault", "kv", "enable-versioning", f"{mount}/")
+            problem = (
+                f"{mount}/ is a KV version 1 engine, and the bridge needs version 2. `{upgrade}`"
+                " converts it, and changes the API paths for all its clients and policies"
+            )
+        elif engine != "kv2":
+            problem = f"{mount}/ is a {engine} engine, and the bridge needs KV version 2"
+        else:
+            continue
+        yield f"Warning: {problem}. {remedy}."

@@ -46,8 +46,8 @@ from bridge.model.stored.leased import (
     unconfirmed_users_label,
 )
 from bridge.model.stored.secret_version import SecretVersion, by_order
-from bridge.model.vault.view import VaultView
-from bridge.model.versions.documents import Document, RoleDocument, Unreadable
+from bridge.model.vault.view import VaultView, means_vault_unavailable
+from bridge.model.versions.documents import RoleDocument
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,7 @@ def why_user_survives_revocation(
     if version.leased is None or vault.inferred:
         return None
     role = vault_role_of_lease(version, vault)
-    if _was_vault_unavailable_for_role(role):
+    if means_vault_unavailable(role):
         return None
     recorded = UserLocation.read(version.leased.user_location)
     # Without its role, Vault revokes a lease by the statements that it was issued with.
@@ -143,7 +143,7 @@ def next_step_for_undropped_db_user(generation: Generation, context: Context) ->
         GenerationStage.VANISHED,
     ):
         return None
-    if version.leased.user_location and _was_vault_unavailable_for_role(
+    if version.leased.user_location and means_vault_unavailable(
         vault_role_of_lease(version, context.vault)
     ):
         return NextStep("its role is read again", decision=Decision(is_credential_retiring=True))
@@ -185,10 +185,6 @@ def hold_for_undropped_db_user(version: SecretVersion, miss: WhyUserSurvivesRevo
         version_id=version.id,
         steps=tuple(steps),
     )
-
-
-def _was_vault_unavailable_for_role(role: Document | Unreadable | None) -> bool:
-    return isinstance(role, Unreadable) and role.is_vault_unavailable
 
 
 # --- users that the revocation statements keep ----------------------------------------------------

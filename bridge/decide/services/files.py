@@ -171,10 +171,9 @@ def service_files_of(
         every_field: Whether the secret has ``files: all``.
     """
     references = service.references_to(own)
-    if hold := _unknown_file_hold(service, name, files, named):
+    hold = _unknown_file_hold(service, name, files, named)
+    if hold or not files:
         return ServiceFiles(references=references, hold=hold)
-    if not files:
-        return ServiceFiles(references=references)
 
     by_file = _file_fields_by_file(name, files, named)
     taken_over: dict[str, str] = {}  # the file that replaces each hand-made or renamed secret
@@ -194,16 +193,23 @@ def service_files_of(
     if taken_over:
         references = service.references_to(own | taken_over.keys())
 
-    claimed = {entry.target: file for file, entries in by_file.items() for entry in entries}
-    becomes = {}
-    for ref in references:
-        present_file = taken_over.get(ref.secret_id, ref.file)
-        becomes[ref.target] = claimed.get(ref.target, present_file)
+    becomes = _files_by_target(references, by_file, taken_over)
     drops = frozenset(target for target, file in becomes.items() if file not in named)
     matched = _with_configured_reference_changes(
         service, name, by_file, ServiceFiles(references=references, becomes=becomes, drops=drops)
     )
     return matched if matched.hold else _with_file_conflicts_reported(service, name, matched, swarm)
+
+
+def _files_by_target(
+    references: Iterable[Reference],
+    by_file: Mapping[str, Iterable[FileFields]],
+    taken_over: Mapping[str, str],
+) -> dict[str, str]:
+    """Return the file for each reference's target: the configured one, else the one it has."""
+    claimed = {entry.target: file for file, entries in by_file.items() for entry in entries}
+    present = {ref.target: taken_over.get(ref.secret_id, ref.file) for ref in references}
+    return {target: claimed.get(target, file) for target, file in present.items()}
 
 
 def _unknown_file_hold(

@@ -45,6 +45,7 @@ from bridge.model.reasons import Reason
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
 from bridge.model.text.engine_phrases import describe_task_error
 from bridge.model.text.times import timestamp
+from bridge.model.vault.view import means_vault_unavailable
 from bridge.model.versions.documents import Unreadable
 
 
@@ -127,8 +128,7 @@ def observe_service(
 
     # A version of the bridge's own task may hold its login, which only Vault's answer proves.
     if _does_bridge_task_use_versions(service, candidates, context) and all(
-        isinstance(document, Unreadable) and document.is_vault_unavailable
-        for document in context.vault.paths.values()
+        map(means_vault_unavailable, context.vault.paths.values())
     ):
         awaits = Reason.BAKING, "Vault has yet to answer the bridge that runs on it"
         return replace(observed, baked_at=inf, awaits=awaits)

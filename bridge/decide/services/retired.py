@@ -77,11 +77,11 @@ def latest_use_of_retired_version(
     Only cases since the bridge last updated the service count. The result is None if there is no
     such case.
     """
-    uses = []
-    for secret_id, since in _retirement_times(service, target, hand_made).items():
-        if use := _find_use_of_retired_version(secret_id, since, service, target, swarm):
-            uses.append(use)
-    return max(uses, key=lambda use: (use.started, use.name), default=None)
+    uses = (
+        _find_use_of_retired_version(secret_id, since, service, target, swarm)
+        for secret_id, since in _retirement_times(service, target, hand_made).items()
+    )
+    return max(filter(None, uses), key=lambda use: (use.started, use.name), default=None)
 
 
 def _retirement_times(

@@ -212,9 +212,7 @@ def _version_aliases_should_hold(
         proven = usable[0]  # only tasks that a deploy starts from the alias can prove it
     if urgent:
         return _version_for_urgent_switch(proven, usable, target, context) or held
-    if proven is None:
-        return held
-    if held and held in target.versions and proven.order < held.order:
+    if proven is None or (held and held in target.versions and proven.order < held.order):
         return held
     return proven
 

@@ -54,7 +54,12 @@ from bridge.model.swarm.stack_files import adoption_steps, renaming_step
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import closest_name
 from bridge.model.text.times import parse_nanoseconds
-from bridge.model.vault.view import VaultView, advice_for_vault_error, unusable_version_number
+from bridge.model.vault.view import (
+    VaultView,
+    advice_for_vault_error,
+    means_vault_unavailable,
+    unusable_version_number,
+)
 from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import REMADE, SHAPE, identity_labels
 from bridge.model.versions.names import candidate_docker_names
@@ -362,15 +367,12 @@ def _deletions_seen_before_outage(
     """
     confirmation = memory.pending_confirmations.get(secret.name)
     document = vault.result_for(secret.source)
-    in_outage = isinstance(document, Unreadable) and document.is_vault_unavailable
+    in_outage = means_vault_unavailable(document)
     if confirmation is None or not in_outage:
         return {}
     last_answer = Unreadable(confirmation.reason, "")
-    deletions = {}
-    for version in versions:
-        if deletion := secret.source.deletion_of(last_answer, version.identity, now):
-            deletions[version.id] = deletion
-    return deletions
+    deletions = {v.id: secret.source.deletion_of(last_answer, v.identity, now) for v in versions}
+    return {version_id: deletion for version_id, deletion in deletions.items() if deletion}
 
 
 def _deletion_state_of(version: SecretVersion, vault: VaultView, now: float) -> Deletion:

@@ -50,6 +50,11 @@ NOT_QUERIED = Unreadable(
 )
 
 
+def means_vault_unavailable(answer: Document | Unreadable | None) -> bool:
+    """Return whether an answer means that Vault is unavailable, and says nothing of the path."""
+    return isinstance(answer, Unreadable) and answer.is_vault_unavailable
+
+
 def unusable_version_number(why: Unreadable) -> int | None:
     """Return the number of the unusable version; None if it is unknown."""
     return why.version if isinstance(why, Unusable) else None

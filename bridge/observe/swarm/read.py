@@ -93,7 +93,6 @@ from bridge.observe.swarm.cache import (
 )
 from bridge.servers.swarm import Swarm
 
-_NANO = 1_000_000_000
 _DEFAULT_MONITOR = 5.0
 _DEFAULT_RESTART_DELAY = 5.0
 _MAX_READS = 3
@@ -471,7 +470,7 @@ def _with_states_of_nodes(
 
 def _parse_secret(raw: Json, instance: str) -> DockerSecret:
     spec = raw["Spec"]
-    created = parse_nanoseconds(raw["CreatedAt"]) / _NANO
+    created = parse_nanoseconds(raw["CreatedAt"]) / 1e9
     labels = _parse_labels(spec.get("Labels"))
     require_known_layout(labels, instance)
     driver = _interned_string((spec.get("Templating") or {}).get("Name") or "")
@@ -548,7 +547,7 @@ def _parse_service(raw: Json) -> Service | None:
         stack=labels.get(STACK_LABEL, ""),
         secret_requests=secret_request_labels(labels),
         may_complete=restart == "on-failure" and not _has_health_check_or_published_port(spec),
-        restart_delay=_nanoseconds_to_seconds(policy.get("Delay", _DEFAULT_RESTART_DELAY * _NANO)),
+        restart_delay=_nanoseconds_to_seconds(policy.get("Delay", _DEFAULT_RESTART_DELAY * 1e9)),
         # For a job, Swarm takes the condition `any` as on-failure.
         always_restarts=kind != ServiceMode.JOB and restart not in ("none", "on-failure"),
         looks_like_server=_has_health_check_or_published_port(spec),
@@ -620,12 +619,12 @@ def _service_mode(spec: Json) -> ServiceMode:
 @lru_cache(maxsize=64)
 def _nanoseconds_to_seconds(nanoseconds: float) -> float:
     """Return seconds, as one object for the many services that have the same setting."""
-    return nanoseconds / _NANO
+    return nanoseconds / 1e9
 
 
 def _parse_epoch_seconds(text: str | None) -> float:
     """Parse a time as seconds since the epoch; 0 if it is absent."""
-    return parse_nanoseconds(text) / _NANO if text else 0.0
+    return parse_nanoseconds(text) / 1e9 if text else 0.0
 
 
 def _parse_update_state(text: str | None) -> UpdateState | None:

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from math import inf
 
-from bridge.model.vault.view import NOT_READ_YET, VaultView
+from bridge.model.vault.view import NOT_READ_YET, VaultView, means_vault_unavailable
 from bridge.model.versions.documents import Document, KvDocument, PathList, Unreadable
 from bridge.model.versions.source import Source
 
@@ -222,11 +222,6 @@ class VaultAnswers:
             return False
         self._answers[source] = answer
         return awaited or before is not None
-
-
-def means_vault_unavailable(answer: Document | Unreadable) -> bool:
-    """Return whether an answer means that Vault is unavailable, and says nothing of the path."""
-    return isinstance(answer, Unreadable) and answer.is_vault_unavailable
 
 
 def _has_answer_changed(

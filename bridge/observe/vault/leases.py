@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
 from bridge.model.stored.leased import GenerationView, Gone
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.task_history import FAILURE_OUTCOMES
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView
@@ -71,13 +72,21 @@ class LeaseLookups:
         Args:
             between: Called before each look-up, since many of them take a long time.
         """
+        tracked = [
+            version
+            for version in swarm.versions
+            if version.leased and version.leased.is_tracked and version.instance == self._instance
+        ]
+        if not tracked:
+            self._views = {}
+            return  # spares a look at each path
         self.forget(self._generation_ids_with_task_failure_since_lookup(swarm, clock()))
         earlier = self._views
-        self._look_up_generations(swarm, vault, clock, between)
+        self._look_up_generations(tracked, vault, clock, between)
         if companions := self._generation_ids_sharing_service_with_lost_lease(earlier, swarm):
             # Leases are often lost together, and a service needs all of them in one update (I17).
             self.forget(companions)
-            self._look_up_generations(swarm, vault, clock, between)
+            self._look_up_generations(tracked, vault, clock, between)
 
     def _generation_ids_with_task_failure_since_lookup(
         self, swarm: SwarmView, now: float
@@ -114,19 +123,11 @@ class LeaseLookups:
 
     def _look_up_generations(
         self,
-        swarm: SwarmView,
+        tracked: Iterable[SecretVersion],
         vault: VaultView,
         clock: Callable[[], float],
         between: Callable[[], object],
     ) -> None:
-        tracked = [
-            version
-            for version in swarm.versions
-            if version.leased and version.leased.is_tracked and version.instance == self._instance
-        ]
-        if not tracked:
-            self._views = {}
-            return  # spares a look at each path
         outages = (s for s in vault.paths.values() if isinstance(s, Unreadable) and s.everywhere)
         outage = next(outages, None)
         down = Unknown(outage.reason, outage.message) if outage else None

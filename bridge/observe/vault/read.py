@@ -19,7 +19,7 @@ from bridge.model.stored.leased import (
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.vault.folder import ReadUnit, UnbatchedReason
-from bridge.model.vault.view import VaultView
+from bridge.model.vault.view import VaultView, means_vault_unavailable
 from bridge.model.versions.documents import Document, IssuerDocument, Life, Unknown, Unreadable
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.observe.vault.cache import VaultAnswers
@@ -27,7 +27,6 @@ from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
 from bridge.sources.units import ReadUnits
 
-_NANO = 1_000_000_000
 _FOR_EVER = 10 * 365 * 86400.0
 
 Json = Mapping[str, Any]
@@ -83,7 +82,7 @@ def read_unit(
     except (VaultUnreachable, LoginRefused):
         # Read one source alone. If that fails too, Vault is unavailable, not only the list.
         answer = _read_source(vault, first, retry=False)
-        if isinstance(answer, Unreadable) and answer.is_vault_unavailable:
+        if means_vault_unavailable(answer):
             return dict.fromkeys(unit, answer)
         return UnbatchedReason.NO_ANSWER
     if isinstance(listed, UnbatchedReason):
@@ -162,7 +161,7 @@ def _look_up_certificate(
 ) -> LookupResult:
     source = version.identity.source
     started, expiry = (
-        parse_nanoseconds(at) / _NANO for at in (version.identity.created, leased.expires)
+        parse_nanoseconds(at) / 1e9 for at in (version.identity.created, leased.expires)
     )
     if expiry <= now or kind_of(source).is_revoked(vault, source, leased):
         return Gone()
@@ -219,9 +218,9 @@ def parse_lifetime(raw: Json, now: float) -> Life:
     renewal = raw.get("last_renewal")
     granted_at = parse_nanoseconds(renewal) if renewal else issued
     return Life(
-        started=now + ttl - (expiry - issued) / _NANO,
+        started=now + ttl - (expiry - issued) / 1e9,
         expires_at=now + ttl,
-        granted=(expiry - granted_at) / _NANO,
+        granted=(expiry - granted_at) / 1e9,
         renewed=bool(renewal),
         period=float(raw.get("period") or 0),
         longest=float(raw.get("explicit_max_ttl") or 0),

@@ -19,21 +19,19 @@ from bridge.model.configuration.settings import Settings
 from bridge.model.reporting.events import Event
 from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.vault.throttle import PAUSE, Throttle
-from bridge.model.vault.view import VaultView
+from bridge.model.vault.view import VaultView, means_vault_unavailable
 from bridge.model.versions.documents import PathList
 from bridge.model.versions.source import Source
 from bridge.observe.vault import trigger
-from bridge.observe.vault.cache import AnswersBySource, VaultAnswers, means_vault_unavailable
-from bridge.observe.vault.pace import (
-    PollLoad,
-    RecentlyChangedPaths,
-    idle_poll_period,
-    poll_periods_for,
-)
+from bridge.observe.vault.cache import AnswersBySource, VaultAnswers
 from bridge.observe.vault.read import is_vault_up_judging_by_answers, read_unit
 from bridge.observe.vault.schedule import (
     MAX_POLL_SHARE_OF_RPS,
+    PollLoad,
+    RecentlyChangedPaths,
     VaultSchedule,
+    idle_poll_period,
+    poll_periods_for,
     seconds_between_tree_listings,
 )
 from bridge.runtime.clock import Clock

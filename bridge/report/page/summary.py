@@ -103,10 +103,11 @@ _TONES = {
 
 
 def _counts_sentence(counts: Counter[Attention]) -> str:
-    parts = []
-    for standing, (singular, plural) in _VERBS.items():
-        if number := counts[standing]:
-            parts.append(f"{number:,} {singular if number == 1 else plural}")
+    parts = [
+        f"{number:,} {singular if number == 1 else plural}"
+        for standing, (singular, plural) in _VERBS.items()
+        if (number := counts[standing])
+    ]
     return f"{', '.join(parts)}." if parts else ""
 
 

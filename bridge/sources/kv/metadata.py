@@ -13,8 +13,6 @@ from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.source import Source
 from bridge.sources.validation import as_mapping
 
-_NANO = 1_000_000_000
-
 
 def parse_kv_metadata(raw: Mapping[str, Any]) -> KvDocument:
     """Parse Vault's metadata document; unknown fields are ignored.
@@ -28,7 +26,7 @@ def parse_kv_metadata(raw: Mapping[str, Any]) -> KvDocument:
     versions = {
         int(number): KvVersion(
             intern(version["created_time"]),  # labels and other paths repeat this string
-            parse_nanoseconds(version["deletion_time"]) / _NANO
+            parse_nanoseconds(version["deletion_time"]) / 1e9
             if version.get("deletion_time")
             else None,
             bool(version.get("destroyed")),

@@ -11,8 +11,8 @@ from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.vault.folder import UnbatchedReason
-from bridge.observe.vault.pace import PollLoad
 from bridge.observe.vault.read import read_vault_view
+from bridge.observe.vault.schedule import PollLoad
 from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
 from bridge.sources.units import ReadUnits

@@ -107,7 +107,7 @@ def test_a_value_that_returns_from_an_unreadable_version_is_not_freed():
 
 
 def test_a_version_too_old_to_be_compared_is_not_freed(monkeypatch):
-    monkeypatch.setattr("bridge.apply.field_record._MAX_VERSIONS_COMPARED", 1)
+    monkeypatch.setattr("bridge.apply.content_dates._MAX_VERSIONS_COMPARED", 1)
     app = App("dotenv")
     app.rotate("app", STRIPE_KEY="stripe-2")
     app.delete(1)

@@ -10,8 +10,7 @@ from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.vault.folder import ReadUnit
 from bridge.model.vault.throttle import HALF_LIFE, Throttle
-from bridge.observe.vault.pace import PollLoad, poll_periods_for
-from bridge.observe.vault.schedule import VaultSchedule
+from bridge.observe.vault.schedule import PollLoad, VaultSchedule, poll_periods_for
 from bridge.observe.vault.trigger import PendingTriggerWrites, WritesToTriggerPath, sources_named_by
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath, KvPrefix

@@ -9,8 +9,7 @@ import pytest
 from bridge.check.folder_lists import check_poll_period
 from bridge.model.configuration.settings import StatusSettings
 from bridge.model.vault.folder import ReadUnit
-from bridge.observe.vault.pace import PollLoad, poll_periods_for
-from bridge.observe.vault.schedule import VaultSchedule
+from bridge.observe.vault.schedule import PollLoad, VaultSchedule, poll_periods_for
 from bridge.sources.kv.source import KvPrefix
 from bridge.sources.static.source import StaticRoles
 from tests.support.builders import PATH, ROLE

@@ -9,7 +9,7 @@ from typing import cast
 import pytest
 from click import UsageError
 
-from bridge.cli.init.grant import (
+from bridge.cli.init.apply import (
     SECRET_ID,
     CredentialStore,
     FileCredentialStore,
