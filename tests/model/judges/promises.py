@@ -257,7 +257,7 @@ class Promises(CrashLoops):
         if any(self.clock() - start >= QUIET_MINUTE for start in starts):
             return False
         raw = self.swarm.service(service_id)
-        failed = filter(self.swarm.has_failed, self.swarm.tasks([service_id]))
+        failed = filter(self._looks_failed, self.swarm.tasks([service_id]))
         failures = Counter(t.get("Slot") for t in failed if held_by(t) == ids(raw["Spec"]))
         return 0 < replicas_of(raw) <= sum(count > 1 for count in failures.values())
 
