@@ -397,6 +397,13 @@ class Kinds(Exiting, Model):
             self.seconds_pass(self.form.run)
             super().cycles_come_to_rest()
 
+    def crash_loops_run_out(self) -> None:
+        """A server that has exited with 0 confirms a version only by a long life."""
+        super().crash_loops_run_out()
+        if self.b_has_exited and any(h.reason == Reason.KIND_UNKNOWN for h in self.plan.holds):
+            self.seconds_pass(int(RECENT_FAILURE_SECONDS))
+            self.cycles_come_to_rest()
+
     def left_behind(self) -> list[tuple[str, str]]:
         """A job needs the value only in its spec, and a resting slot only in its next task."""
         pairs = super().left_behind()
