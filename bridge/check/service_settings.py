@@ -31,7 +31,7 @@ from bridge.model.swarm.spec import parallelism_of
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView, group_by_key
-from bridge.model.text.times import duration_text
+from bridge.model.text.times import NANO, duration_text
 from bridge.model.versions.source import InvalidatedBy
 from bridge.report.terminal.rows import abbreviated_list
 from bridge.setup.redis import REDIS_GIST, looks_like_redis, redis_warning, settings_as_in_compose
@@ -125,7 +125,7 @@ def advice_to_survive_wrong_value(
     keys = []
     if not 0 < parallelism_of(update) < max(tasks, 2):
         keys.append("parallelism: 1")
-    if update.get("Delay", 0) < _UPDATE_DELAY * 1e9:
+    if update.get("Delay", 0) < _UPDATE_DELAY * NANO:
         keys.append(f"delay: {_UPDATE_DELAY}s")
     fixes = ["`replicas: 2`"] if tasks == 1 else []
     if keys:
@@ -196,7 +196,7 @@ def _message_that_deploy_restarts_service_again(aliases: Sequence[str]) -> str:
 
 
 def _slow_stop_advice(container: Json) -> Iterator[tuple[str, str]]:
-    grace = container.get("StopGracePeriod", 0) / 1e9
+    grace = container.get("StopGracePeriod", 0) / NANO
     paths = ", ".join(mount["Target"] for mount in mounts_shared_with_next_task(container))
     if paths and grace >= _LONGEST_WAIT_FOR_STOP:
         message = (
@@ -209,8 +209,8 @@ def _slow_stop_advice(container: Json) -> Iterator[tuple[str, str]]:
 
 def _slow_health_check_advice(check: Json, timeout: float) -> Iterator[tuple[str, str]]:
     """Yield a warning if a sound task may become healthy only after its rollout has failed."""
-    interval = check.get("Interval", 0) / 1e9 or _DEFAULT_HEALTH_INTERVAL
-    needed = check.get("StartPeriod", 0) / 1e9 + interval
+    interval = check.get("Interval", 0) / NANO or _DEFAULT_HEALTH_INTERVAL
+    needed = check.get("StartPeriod", 0) / NANO + interval
     if needed >= timeout:
         message = (
             f"its health check may need {duration_text(needed)} (`start_period` and one"

@@ -6,6 +6,9 @@ import re
 from datetime import UTC, datetime
 from functools import lru_cache
 
+NANO = 1_000_000_000
+"""An integer, since labels store the quotient and compare it exactly: ``1e9`` rounds otherwise."""
+
 _RFC_3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)")
 
 
@@ -25,7 +28,7 @@ def parse_nanoseconds(text: str) -> int:
         raise ValueError(f"not an RFC 3339 time: {text!r}")
     whole, fraction, zone = match.groups()
     seconds = datetime.fromisoformat(whole + ("+00:00" if zone == "Z" else zone)).timestamp()
-    return int(seconds) * 1_000_000_000 + int((fraction or "0").ljust(9, "0"))
+    return int(seconds) * NANO + int((fraction or "0").ljust(9, "0"))
 
 
 def parse_seconds(text: str, otherwise: float = 0.0) -> float:

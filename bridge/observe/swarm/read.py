@@ -74,7 +74,7 @@ from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.swarm.spec import parallelism_of
 from bridge.model.swarm.view import SwarmView, UnparsedObject
 from bridge.model.text.masking import mask_engine_text
-from bridge.model.text.times import parse_nanoseconds
+from bridge.model.text.times import NANO, parse_nanoseconds
 from bridge.model.versions.labels import (
     REFUSED,
     REFUSED_WRITE,
@@ -470,7 +470,7 @@ def _with_states_of_nodes(
 
 def _parse_secret(raw: Json, instance: str) -> DockerSecret:
     spec = raw["Spec"]
-    created = parse_nanoseconds(raw["CreatedAt"]) / 1e9
+    created = parse_nanoseconds(raw["CreatedAt"]) / NANO
     labels = _parse_labels(spec.get("Labels"))
     require_known_layout(labels, instance)
     driver = _interned_string((spec.get("Templating") or {}).get("Name") or "")
@@ -547,7 +547,7 @@ def _parse_service(raw: Json) -> Service | None:
         stack=labels.get(STACK_LABEL, ""),
         secret_requests=secret_request_labels(labels),
         may_complete=restart == "on-failure" and not _has_health_check_or_published_port(spec),
-        restart_delay=_nanoseconds_to_seconds(policy.get("Delay", _DEFAULT_RESTART_DELAY * 1e9)),
+        restart_delay=_nanoseconds_to_seconds(policy.get("Delay", _DEFAULT_RESTART_DELAY * NANO)),
         # For a job, Swarm takes the condition `any` as on-failure.
         always_restarts=kind != ServiceMode.JOB and restart not in ("none", "on-failure"),
         looks_like_server=_has_health_check_or_published_port(spec),
@@ -619,12 +619,12 @@ def _service_mode(spec: Json) -> ServiceMode:
 @lru_cache(maxsize=64)
 def _nanoseconds_to_seconds(nanoseconds: float) -> float:
     """Return seconds, as one object for the many services that have the same setting."""
-    return nanoseconds / 1e9
+    return nanoseconds / NANO
 
 
 def _parse_epoch_seconds(text: str | None) -> float:
     """Parse a time as seconds since the epoch; 0 if it is absent."""
-    return parse_nanoseconds(text) / 1e9 if text else 0.0
+    return parse_nanoseconds(text) / NANO if text else 0.0
 
 
 def _parse_update_state(text: str | None) -> UpdateState | None:

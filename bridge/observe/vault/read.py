@@ -17,7 +17,7 @@ from bridge.model.stored.leased import (
     custody_token_metadata,
 )
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import parse_nanoseconds
+from bridge.model.text.times import NANO, parse_nanoseconds
 from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.vault.view import VaultView, means_vault_unavailable
 from bridge.model.versions.documents import Document, IssuerDocument, Life, Unknown, Unreadable
@@ -161,7 +161,7 @@ def _look_up_certificate(
 ) -> LookupResult:
     source = version.identity.source
     started, expiry = (
-        parse_nanoseconds(at) / 1e9 for at in (version.identity.created, leased.expires)
+        parse_nanoseconds(at) / NANO for at in (version.identity.created, leased.expires)
     )
     if expiry <= now or kind_of(source).is_revoked(vault, source, leased):
         return Gone()
@@ -218,9 +218,9 @@ def parse_lifetime(raw: Json, now: float) -> Life:
     renewal = raw.get("last_renewal")
     granted_at = parse_nanoseconds(renewal) if renewal else issued
     return Life(
-        started=now + ttl - (expiry - issued) / 1e9,
+        started=now + ttl - (expiry - issued) / NANO,
         expires_at=now + ttl,
-        granted=(expiry - granted_at) / 1e9,
+        granted=(expiry - granted_at) / NANO,
         renewed=bool(renewal),
         period=float(raw.get("period") or 0),
         longest=float(raw.get("explicit_max_ttl") or 0),

@@ -7,7 +7,7 @@ from sys import intern
 from typing import Any
 
 from bridge import encode
-from bridge.model.text.times import parse_nanoseconds, timestamp
+from bridge.model.text.times import NANO, parse_nanoseconds, timestamp
 from bridge.model.versions.documents import Document, KvDocument, KvVersion
 from bridge.model.versions.labels import PREFIX
 from bridge.model.versions.source import Source
@@ -26,7 +26,7 @@ def parse_kv_metadata(raw: Mapping[str, Any]) -> KvDocument:
     versions = {
         int(number): KvVersion(
             intern(version["created_time"]),  # labels and other paths repeat this string
-            parse_nanoseconds(version["deletion_time"]) / 1e9
+            parse_nanoseconds(version["deletion_time"]) / NANO
             if version.get("deletion_time")
             else None,
             bool(version.get("destroyed")),
