@@ -159,8 +159,8 @@ def _log_each_or_count(
 ) -> None:
     """Log lines, given by their fields. Many with one state and reason become one with a count."""
     alike = group_by_key(((line.get("state", ""), line["reason"]), line) for line in lines)
-    for (_, reason), group in sorted(alike.items()):
-        if len(group) > (1 if reason in VAULT_UNAVAILABLE else MAX_SIMILAR_LINES):
+    for (state, reason), group in sorted(alike.items()):
+        if len(group) > (1 if reason in VAULT_UNAVAILABLE and not state else MAX_SIMILAR_LINES):
             shared = {k: v for k, v in group[0].items() if k in ("event", "reason", also_in_count)}
             log(**shared, count=len(group))
         else:
