@@ -211,9 +211,7 @@ class Auditor:
         )
         stored = self._world.swarm.audit or AuditHead()
         is_stored = head == self._written and parse_seconds(stored.at) >= parse_seconds(head.at)
-        if is_stored or not self._world.swarm.has_state:
-            return
-        if not head.seq and not head.error:
+        if is_stored or not self._world.swarm.has_state or not (head.seq or head.error):
             return
         # The write may land even if its answer is lost.
         self._pending_evidence.offered.append(head.hash)

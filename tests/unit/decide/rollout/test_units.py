@@ -239,6 +239,21 @@ def test_nor_does_it_end_a_rollback_in_swarm():
     assert bench.reasons("user", "pw", "token") == {Reason.UP_TO_DATE}
 
 
+def test_a_second_rollback_in_swarm_ends_it_also_for_the_versions_with_that_value():
+    bench = Operated(entry("pw", "db"), db={"pw": "p1"})
+    bench.rotate("db", pw="p0")
+    bench.rotate("db", pw="p2")
+    bench.swarm.roll_back(bench.api)
+    bench.settle()
+    for token in ("t2", "t3"):
+        bench.rotate("db", token=token)
+    assert bench.values == ["p0"]
+    bench.swarm.roll_back(bench.api)
+    bench.settle()
+    assert bench.values == ["p2"]
+    assert bench.condition("pw").reason == Reason.UP_TO_DATE
+
+
 def test_a_correction_waits_for_the_field_of_its_write_that_is_still_rolled_back():
     bench = Login()
     bench.rotate("db", user="u2", pw="p2")
