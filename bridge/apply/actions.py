@@ -398,6 +398,8 @@ class Applier:
         record = FieldComparer(action, version.fields, comparer, self._read_version).record()
         if len(text := record.write()) <= _MAX_RECORD_LENGTH:
             labels[FIELDS] = text
+        if action.repeats_rolled_back_values(labels.get(SAME_BYTES), record.dates):
+            labels |= action.continued_rollback.labels
         dates = content_dates_of(comparer, action, data, record)
         if dates:
             labels[CONTENT] = dates.write()

@@ -107,8 +107,7 @@ def labels_naming_equal_secrets(
 ) -> dict[str, str]:
     """Return labels for a new version that name the earlier Docker secrets with the same content.
 
-    The content repeats when, for example, a write changed only another field of the path. The
-    result then has the action's ``labels_if_unchanged`` too.
+    The content repeats when, for example, a write changed only another field of the path.
     """
     comparer = comparer or ContentComparer(swarm, data)
     is_equal = comparer.has_same_bytes
@@ -124,8 +123,6 @@ def labels_naming_equal_secrets(
     unchanged = ",".join(old.id for file, old in kept if file in data and is_equal(old, file))
     alike = ",".join(_secret_ids_equal_except_newline(action, data, comparer))
     labels = {SAME_BYTES: identical_id, UNCHANGED: unchanged, SAME_BUT_FOR_NEWLINE: alike}
-    if action.preceding and identical_id == action.preceding.id:
-        labels.update(action.labels_if_unchanged)
     return {label: text for label, text in labels.items() if text}
 
 

@@ -431,10 +431,11 @@ def resume(operator: Operator, *, name: str, reason: str) -> str:
 def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str) -> str:
     """Roll services back to version N, and keep them there.
 
-    They stay there until Vault has a new value, or until `resume`. A write just before the
-    command counts as the newest version, and is set aside. Without `--to`, each further `rollback`
-    goes back one value more. It warns of a version that was declared unused. It needs `--to` for
-    such a version if Vault cannot be read, and always for a destroyed one. Needs only the swarm.
+    They stay there until a write replaces a value that was rolled back, or until `resume`. Writes
+    of the secret's other fields wait until then. A write just before the command counts as the
+    newest version, and is set aside. Without `--to`, each further `rollback` goes back one value
+    more. It warns of a version that was declared unused. It needs `--to` for such a version if
+    Vault cannot be read, and always for a destroyed one. Needs only the swarm.
 
     A certificate and its key go back together. An expired certificate is refused.
     """

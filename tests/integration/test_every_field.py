@@ -66,3 +66,23 @@ def test_further_fields_cost_no_request_at_rest(lab: Lab):
 
     one = requests_of_a_plan(1)
     assert requests_of_a_plan(10) <= one
+
+
+def test_a_rollback_lasts_until_the_field_that_it_undid_is_replaced(lab: Lab):
+    lab.service("api", replicas=1)
+    lab.secret("db", {"api": {}}, files="all", alias=True)
+    first = lab.rotate("db", user="u")
+    lab.sync()
+    second = lab.rotate("db", user="u")
+    lab.sync()
+    lab.cli("rollback", lab.name("db"))
+    lab.cli("sync", code=3)
+    for others in ({"user": "u2"}, {"user": "u3", "host": "h"}):
+        lab.vault.write(lab.mount, "db", password=second, **others)
+        lab.cli("sync", code=3)
+        assert lab.status(code=3)["db"]["reason"] == "SetAside"
+    assert lab.swarm.read(lab.name("api"), lab.name("db_password")) == [first]
+
+    third = lab.rotate("db", **others)
+    lab.sync()
+    assert lab.swarm.read(lab.name("api"), lab.name("db_password")) == [third]

@@ -5,8 +5,9 @@ the write. Version 3 must not be rolled out afterwards. So the rollback request 
 of `db_v2`, and `db_v3` is created with its quarantine already set. No crash of the bridge can then
 leave `db_v3` usable.
 
-A later write that changes only another field of the path is covered too: it repeats the value that
-the operator has rolled back from.
+A later write that changes only other fields of the path is covered too, even if the secret reads
+them: it repeats the values that the operator has rolled back from. A write that replaces any of
+those values counts as their correction.
 """
 
 from __future__ import annotations
@@ -15,12 +16,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from bridge.decide.versions.rollback_targets import requested_rollback_target
+from bridge.model.cycle.actions import ContinuedRollback
 from bridge.model.stored.history import is_quarantine_from_adoption
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import parse_nanoseconds
+from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import Document, KvDocument, Unreadable
 from bridge.model.versions.labels import OPERATOR_REQUEST
 from bridge.model.versions.source import Identity
@@ -64,23 +66,25 @@ def _will_resume(pending: OperatorRequest | None) -> bool:
     return any(request.do == RequestCommand.RESUME for request in requests)
 
 
-def labels_that_continue_rollback(
+def continued_rollback(
     versions: Sequence[SecretVersion], pending: OperatorRequest | None
-) -> dict[str, str]:
-    """Return the quarantines that the next version gets if it has the newest one's bytes.
+) -> ContinuedRollback:
+    """Return the quarantines that the next version gets unless it corrects the newest one.
 
     These are the quarantines of `rollback` and of `docker service rollback`. A failure is not
     passed on, since the field that the write has changed may be the cure.
     """
     if not versions or _will_resume(pending):
-        return {}
+        return ContinuedRollback()
     newest, *older = versions
     others = versions_with_other_bytes(newest, older)
+    labels, dates = dict[str, str](), dict[str, str]()
     if pending and pending.do == RequestCommand.ROLLBACK and not pending.refused:
         # This very cycle writes its quarantines.
-        is_left = requested_rollback_target(versions, pending) in others
-        return quarantine_labels_for_rollback(pending) if is_left else {}
-    labels = {}
+        if (kept := requested_rollback_target(versions, pending)) in others:
+            labels = quarantine_labels_for_rollback(pending)
+            dates = _fields_rolled_back(newest, kept, pending.at)
+        return ContinuedRollback(labels, dates)
     for service_id, mark in newest.quarantines.items():
         if mark.by != QuarantineCause.OPERATOR or is_quarantine_from_adoption(mark, versions):
             continue
@@ -88,7 +92,29 @@ def labels_that_continue_rollback(
         kept = next((v for v in older if not v.is_quarantined_for(service_id)), None)
         if kept is None or kept in others:
             labels[quarantine_label_name(service_id)] = mark.write()
-    return labels
+            dates |= _fields_rolled_back(newest, kept, mark.at)
+    return ContinuedRollback(labels, dates)
+
+
+def _fields_rolled_back(
+    newest: SecretVersion, kept: SecretVersion | None, at: str
+) -> dict[str, str]:
+    """Return the dates of the values that a rollback to ``kept`` has left, by field.
+
+    A value that was written after the rollback, at the time ``at``, is not among them. The oldest
+    always is, since Vault's clock may be ahead.
+    """
+    if not (kept and newest.fields):
+        return {}
+    new = {
+        name: date
+        for name, date in newest.fields.dates.items()
+        if parse_seconds(date) > parse_seconds(kept.identity.created)
+        or (kept.fields and date != kept.fields.dates.get(name))
+    }
+    # ``at`` is rounded down to a second.
+    last = max(parse_seconds(at) + 1, min(map(parse_seconds, new.values()), default=0.0))
+    return {name: date for name, date in new.items() if parse_seconds(date) <= last}
 
 
 def quarantine_labels_for_rollback(rollback: OperatorRequest) -> dict[str, str]:

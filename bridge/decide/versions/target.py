@@ -23,7 +23,7 @@ from itertools import pairwise
 from bridge.decide.versions.approvals import is_damage_approved, reference_versions_for_damage_check
 from bridge.decide.versions.docker_names import taken_name_of_version
 from bridge.decide.versions.late_writes import (
-    labels_that_continue_rollback,
+    continued_rollback,
     quarantine_labels_for_rollback,
     rollback_requested_after_write,
 )
@@ -464,8 +464,8 @@ def _with_create_action(
     if rollback := rollback_requested_after_write(current, target.versions, pending):
         labels = {**creation.labels, **quarantine_labels_for_rollback(rollback)}
         creation = replace(creation, labels=labels)
-    inherited = labels_that_continue_rollback(target.versions, pending)
-    return replace(target, create=replace(creation, labels_if_unchanged=inherited))
+    continued = continued_rollback(target.versions, pending)
+    return replace(target, create=replace(creation, continued_rollback=continued))
 
 
 def needs_recreating(version: SecretVersion, secret: DesiredSecret, swarm: SwarmView) -> bool:

@@ -57,6 +57,19 @@ class EarlierContent:
     versions: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
 
 
+@dataclass(frozen=True, slots=True)
+class ContinuedRollback:
+    """An operator's rollback from the newest version, which a write of other fields does not end.
+
+    Attributes:
+        labels: The quarantines for a next version that repeats what was rolled back.
+        dates: The fields that the rollback has changed, each with the date of the value it left.
+    """
+
+    labels: Mapping[str, str] = field(default_factory=dict)
+    dates: Mapping[str, str] = field(default_factory=dict)
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class CreateSecret:
     """Read one version of a KV v2 path and create the Docker secret that mirrors it.
@@ -64,7 +77,6 @@ class CreateSecret:
     Attributes:
         secret: The secret's name in the configuration.
         labels: The labels of the new Docker secret.
-        labels_if_unchanged: Its further labels if it has the bytes of ``preceding``.
         former: Id and name of an existing Docker secret of the same version, or None. If its bytes
             turn out to be equal, nothing is created.
         earlier: Ids and names of earlier versions, newest first. The first that has the new
@@ -91,7 +103,7 @@ class CreateSecret:
     labels: Mapping[str, str]
     reason: Reason
     why: str
-    labels_if_unchanged: Mapping[str, str] = field(default_factory=dict)
+    continued_rollback: ContinuedRollback = field(default_factory=ContinuedRollback)
     former: tuple[str, str] | None = None
     earlier: tuple[tuple[str, str], ...] = ()
     files: Mapping[str, Mapping[str, StoredFile]] = field(default_factory=dict)
@@ -108,6 +120,24 @@ class CreateSecret:
     def summary(self) -> str:
         """One line that describes the action."""
         return f"create secret {self.docker_name} from version {self.identity.version} in Vault"
+
+    def repeats_rolled_back_values(self, same_id: str | None, dates: Mapping[str, str]) -> bool:
+        """Return whether the new version has all that an operator has rolled back from.
+
+        Args:
+            same_id: Id of the newest earlier version with its bytes.
+            dates: The dates of its fields. They count only under the same rules for the content,
+                since new rules may be the correction.
+        """
+        left, preceding = self.continued_rollback.dates, self.preceding
+        return preceding is not None and (
+            same_id == preceding.id
+            or (
+                preceding.shape == self.content.shape
+                and bool(left)
+                and left.items() <= dates.items()
+            )
+        )
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

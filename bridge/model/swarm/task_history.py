@@ -112,10 +112,11 @@ class Slot:
         """
         if not any(self.outcomes):
             return []  # no task has ended
-        matching = []
-        for task, outcome in zip(self.tasks, self.outcomes, strict=True):
-            if outcome in outcomes and task.state_at > after and task.secret_ids.issuperset(having):
-                matching.append(task)
+        matching = [
+            task
+            for task, outcome in zip(self.tasks, self.outcomes, strict=True)
+            if outcome in outcomes and task.state_at > after and task.secret_ids.issuperset(having)
+        ]
         return sorted(matching, key=attrgetter("state_at"))
 
     def since_last_gap(self) -> Slot:
@@ -158,11 +159,11 @@ class Slot:
         if EXIT_OUTCOMES.isdisjoint(self.outcomes):
             return []
         tasks = [task for task in self.without_reverted_updates().tasks if not task.lost]
-        runs = []
-        for before, task, after in zip((None, *tasks), tasks, (*tasks[1:], None), strict=False):
-            if task.exited_with_0 and task.created:
-                runs.append(_estimate_run_duration(task, before, after, restart_delay))
-        return runs
+        return [
+            _estimate_run_duration(task, before, after, restart_delay)
+            for before, task, after in zip((None, *tasks), tasks, (*tasks[1:], None), strict=False)
+            if task.exited_with_0 and task.created
+        ]
 
 
 def _was_created_in_place_of(task: Task, older: Task) -> bool:

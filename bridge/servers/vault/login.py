@@ -258,9 +258,7 @@ class Login:
         token = self._token
         if token and token.is_ttl_unknown:
             return max(0.0, self._next_try - self._clock())
-        if token is None or not token.ttl:
-            return None
-        if not self._auth.logs_in and not token.renewable:
+        if token is None or not token.ttl or not (self._auth.logs_in or token.renewable):
             return None
         due = token.renew_at if token.renewable else token.replace_at
         return max(0.0, max(due, self._next_try) - self._clock())

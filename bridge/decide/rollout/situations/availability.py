@@ -410,11 +410,11 @@ def _stored_restarts(rollout: ServiceRollout, version: SecretVersion) -> Restart
     service, context = rollout.service, rollout.context
     labels = context.swarm.secret_by_id[version.id].labels
     since = max(service.update_started, context.now - RECENT_FAILURE_SECONDS)
-    restarts = {}
-    for slot, times in read_restarts(labels.get(RESTARTS + service.id, "{}")).items():
-        if recent := tuple(time for time in times if time > since):
-            restarts[slot] = recent
-    return restarts
+    return {
+        slot: recent
+        for slot, times in read_restarts(labels.get(RESTARTS + service.id, "{}")).items()
+        if (recent := tuple(time for time in times if time > since))
+    }
 
 
 def _with_new_restarts(stored: Restarts, rollout: ServiceRollout) -> Restarts:

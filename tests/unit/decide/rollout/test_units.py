@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.model.configuration.desired import FileFields, Mapping
+from bridge.model.configuration.desired import FileFields, Format, Mapping
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.versions.labels import RETIRED
@@ -224,6 +224,36 @@ def test_a_write_of_another_field_does_not_end_a_rollback(is_at_once):
 
     bench.run("resume pw --wait")
     assert bench.values == ["u1", "p2", "t3"]
+
+
+@pytest.mark.parametrize("is_by_swarm", [False, True])
+def test_nor_does_a_write_of_another_field_in_the_same_file(is_by_swarm):
+    content = {"format": Format.TEMPLATE, "template": "{{ pw }} {{ token }}"}
+    bench = Operated(entry("env", "db", **content), db={"pw": "p1", "token": "t1"})
+    bench.rotate("db", pw="p0")
+    bench.rotate("db", pw="p2")
+    if is_by_swarm:
+        bench.swarm.roll_back(bench.api)
+    else:
+        bench.run("rollback env")
+    bench.settle()
+    for token in ("t2", "t3", "t4", "t5"):
+        bench.rotate("db", token=token)
+        assert bench.values == ["p0 t1"]
+        assert bench.condition("env").reason == Reason.SET_ASIDE
+        assert outcomes_of_newest_write(bench)["env"] == "held"
+    bench.rotate("db", pw="p3")
+    assert bench.values == ["p3 t5"]
+    assert bench.condition("env").reason == Reason.UP_TO_DATE
+
+
+def test_the_correction_of_one_field_ends_the_rollback_of_its_whole_write():
+    content = {"format": Format.TEMPLATE, "template": "{{ user }} {{ pw }}"}
+    bench = Operated(entry("env", "db", **content), db={"user": "u1", "pw": "p1"})
+    bench.rotate("db", user="u2", pw="typo")
+    bench.run("rollback env --wait")
+    bench.rotate("db", pw="p2")
+    assert bench.values == ["u2 p2"]
 
 
 def test_nor_does_it_end_a_rollback_in_swarm():
