@@ -1,4 +1,4 @@
-"""Finds of the long models that are not mended, each shrunk from the example of its seed.
+"""Finds of the long models that are not mended, each with the seed of its example.
 
 Each needs several independent faults, and none is a false success or a silent outage. They are
 strict expected failures: once one passes, move it to ``test_found_examples.py``.
@@ -6,8 +6,10 @@ strict expected failures: once one passes, move it to ``test_found_examples.py``
 
 import pytest
 
+from tests.model.harness.runs import run
 from tests.model.models.advised_models import Advised
 from tests.model.models.deploy_models import LeasedDeploys
+from tests.model.models.kv_model import Model
 from tests.model.models.leased_model import LeasedModel
 
 pytestmark = pytest.mark.acceptance
@@ -116,3 +118,18 @@ def test_both_lost_credentials_of_a_service_have_an_alarm():
     model.the_swarm_is_lost_during_a_rotation(name="mq", cycles=3, standby=False)
     model.ill_during_a_rotation(name="b", seconds=90)
     model.teardown()
+
+
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(seed, marks=open_find(seed, reason))
+        for seed, reason in {
+            1510628: "a failing service returns to the deleted version that its deploy named",
+            1510630: "a service without a node returns briefly to a deploy that lacks a file",
+            1510649: "one more old version is kept than `retain` asks for",
+        }.items()
+    ],
+)
+def test_a_whole_example(seed):
+    run(Model, seed, steps=40, is_fresh=True)
