@@ -48,6 +48,7 @@ from bridge.model.reasons import (
     State,
 )
 from bridge.model.stored.requests import Approval, RequestCommand
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_QUERIED
 
@@ -143,7 +144,7 @@ def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[Request
     former = default_rollback_target(versions, pending, facts_of=target.facts_of)
     if former is None or former != default_rollback_target(versions, pending):
         yield RequestCommand.ROLLBACK
-    elif former == next((v for v in versions if v.id in swarm.services_by_secret), None):
+    elif former == _newest_version_in_use(versions, swarm):
         yield RequestCommand.ROLLBACK  # the newer version is held, or services have left it again
     # During a pause, ``resume`` lifts only that.
     if "" in swarm.pauses or name in swarm.pauses or not is_rolled_back(versions, pending):
@@ -156,6 +157,12 @@ def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[Request
         yield RequestCommand.ROTATE
     if why_resync_is_impossible(target.secret):
         yield RequestCommand.RESYNC
+
+
+def _newest_version_in_use(
+    versions: Iterable[SecretVersion], swarm: SwarmView
+) -> SecretVersion | None:
+    return next((v for v in versions if v.id in swarm.services_by_secret), None)
 
 
 def _futile_approve_commands(row: StatusRow, target: SecretTarget, swarm: SwarmView) -> set[str]:
