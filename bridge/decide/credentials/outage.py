@@ -36,7 +36,6 @@ from bridge.model.cycle.plan import Plan, only_keeps_credentials_valid
 from bridge.model.cycle.world import LastRead
 from bridge.model.reporting.outage import CredentialDuringOutage
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
 from bridge.model.versions.source import InvalidatedBy
 
@@ -151,7 +150,11 @@ def credential_status_in_outage(version: SecretVersion, context: Context) -> Cre
     if generation.stage != GenerationStage.ALIVE or not source.has_lease:
         deadlines.append(expires)  # nothing renews it
     else:
-        deadlines += [life.expires_at for life in lives if _is_renewal_overdue(life, context.now)]
+        deadlines += [
+            life.expires_at
+            for life in lives
+            if life.expires_at - context.now < life.granted * RENEWAL_OVERDUE_SHARE
+        ]
     deadline = min((at for at in deadlines if at is not None), default=None)
     return CredentialDuringOutage(
         secret=version.secret,
@@ -175,7 +178,3 @@ def _time_of_expiry_or_loss(generation: Generation, context: Context) -> float |
     version_id, memory = generation.stored.id, context.memory
     times = (remembered_expiry(generation.stored, memory), memory.vanished.get(version_id))
     return min((at for at in times if at is not None), default=generation.max_expiry)
-
-
-def _is_renewal_overdue(life: Life, now: float) -> bool:
-    return life.expires_at - now < life.granted * RENEWAL_OVERDUE_SHARE
