@@ -229,7 +229,10 @@ class Claims(Machine):
         current = self.ledger.writes_to(path)[-1]
         if not self.has_tasks_for_each_file(current):
             return
-        for until_unused in (False, True):
+        # A path's first mirrored version replaces nothing, so `--until unused` refuses it.
+        mirrored = (file.write for file in self.ledger.files.values())
+        replaces = any(write.path == current.path and write is not current for write in mirrored)
+        for until_unused in {False, replaces}:
             goal = self.goal(current, until_unused=until_unused)
             assert self.status().is_done(goal), self.status().verdicts(goal)
         assert self.plan
