@@ -31,7 +31,6 @@ from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import QuarantineCause
-from bridge.model.stored.same_content import version_ids_with_same_bytes
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Task
 
@@ -231,8 +230,11 @@ def _quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozens
         if mark and mark.by == QuarantineCause.OPERATOR and version.id not in previous:
             # A second rollback has brought back the version that the first one quarantined.
             why = f"an operator rolled {rollout.service.name} forward to it again"
-            for restored in (version, *_later_versions_set_aside_with(version, rollout)):
-                records.lift_quarantine(rollout, restored, why)
+            skipped = _later_versions_skipped_for_same_value(version, rollout)
+            for other in rollout.bindings[version.secret].target.all_versions:
+                # A write of other fields has passed this very quarantine on to its version.
+                if other in skipped or other.quarantines.get(rollout.service.id) == mark:
+                    records.lift_quarantine(rollout, other, why)
             rollout.reverted.add(version.secret)
 
     # The rollback of a repair only undoes the bridge's answer to a stack deploy.
@@ -288,23 +290,6 @@ def _does_manual_rollback_reject_version(
     # An older version stands in for it, if the bridge skipped the update for their equal value.
     had = (other for other in target.versions if other.id in previous)
     return any(version in (v, *_later_versions_skipped_for_same_value(v, rollout)) for v in had)
-
-
-def _later_versions_set_aside_with(
-    version: SecretVersion, rollout: ServiceRollout
-) -> list[SecretVersion]:
-    """Return the later versions that repeat a value from which an operator has rolled back."""
-    versions = rollout.bindings[version.secret].target.versions
-    return [
-        later
-        for index, later in enumerate(versions)
-        if later.id != version.id
-        if later in _later_versions_skipped_for_same_value(version, rollout)
-        or (
-            later.is_quarantined_for(rollout.service.id, QuarantineCause.OPERATOR)
-            and version.id in version_ids_with_same_bytes(later, versions[index + 1 :])
-        )
-    ]
 
 
 def _later_versions_skipped_for_same_value(

@@ -247,6 +247,24 @@ def test_nor_does_a_write_of_another_field_in_the_same_file(is_by_swarm):
     assert bench.condition("env").reason == Reason.UP_TO_DATE
 
 
+@pytest.mark.parametrize("is_by_swarm", [False, True])
+def test_the_end_of_a_rollback_delivers_the_field_that_has_waited(is_by_swarm):
+    content = {"format": Format.TEMPLATE, "template": "{{ pw }} {{ token }}"}
+    bench = Operated(entry("env", "db", **content), db={"pw": "p1", "token": "t1"})
+    bench.rotate("db", pw="p0")
+    bench.rotate("db", pw="p2")
+    for command in ("rollback env", "resume env"):
+        if is_by_swarm:
+            bench.swarm.roll_back(bench.api)
+        else:
+            bench.run(command)
+        bench.settle()
+        if command == "rollback env":
+            bench.rotate("db", token="t2")
+    assert bench.values == ["p2 t2"]
+    assert bench.condition("env").reason == Reason.UP_TO_DATE
+
+
 def test_the_correction_of_one_field_ends_the_rollback_of_its_whole_write():
     content = {"format": Format.TEMPLATE, "template": "{{ user }} {{ pw }}"}
     bench = Operated(entry("env", "db", **content), db={"user": "u1", "pw": "p1"})
