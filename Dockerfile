@@ -1,9 +1,9 @@
 # The image of the bridge: `make image`
 #
-# The base is any image with glibc and CPython 3.11 or newer, with pip or the module venv. `make` passes
+# The base is any image with glibc and CPython 3.15 or newer, with pip or the module venv. `make` passes
 # it by its digest, which a label of the image records. Nothing of it but the interpreter and
 # the libraries that are needed gets into the second stage: no shell, no package manager, no pip.
-ARG BASE=python:3.13-slim
+ARG BASE=python:3.15-slim
 FROM ${BASE} AS collected
 COPY requirements/run.txt image/collect.py /build/
 # The bridge's own wheel, and whatever else shall not come from the index.

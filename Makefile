@@ -2,12 +2,10 @@
 # and creates the virtual environment from the locked versions.
 
 VENV := .venv
-# The first Python that is new enough. The system's comes first: the tests of systemd need its version, and
-# distributions build it with optimisations that pyenv leaves out.
+# The first Python that is new enough. Without one, packages.sh says what to do.
 ifndef PYTHON
-PYTHON := $(shell for module in ensurepip sys; do \
-	for python in /usr/bin/python3 python3 python3.14 python3.13 python3.12 python3.11 $(realpath $(VENV)/bin/python); do \
-	$$python -c "import tomllib, $$module" 2>/dev/null && echo $$python && exit; done; done; echo python3)
+PYTHON := $(shell for python in python3.15 python3 $(realpath $(VENV)/bin/python); do \
+	$$python -c "import sys; sys.exit(sys.version_info < (3, 15))" 2>/dev/null && echo $$python && exit; done; echo python3)
 endif
 PACKAGES := PYTHON=$(PYTHON) sh tests/support/packages.sh
 BIN := $(VENV)/bin
@@ -30,7 +28,7 @@ EVERYDAY := $(SHORT) and not servers and not simulation and not weekly
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-features everyday-tests test-simulations test-servers test-weekly unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-python test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install may-install tag-is-version release clean
+.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-features everyday-tests test-simulations test-servers test-weekly unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install may-install tag-is-version release clean
 
 # Prints a title, and then the description of each of some targets.
 group = printf '\n%s\n' '$(1)'; for target in $(2); do \
@@ -40,7 +38,7 @@ help:
 	@$(call group,Every day,quick test docs)
 	@$(call group,Try the bridge,demo demo-in-docker playground)
 	@$(call group,One check at a time,lint types types-macos contracts unit house)
-	@$(call group,Further tests of each commit,test-simulations test-models test-servers test-delivery test-guard test-vault test-python)
+	@$(call group,Further tests of each commit,test-simulations test-models test-servers test-delivery test-guard test-vault)
 	@$(call group,Long tests and measurements,test-weekly test-backends test-engines test-machines long-servers long-models days mutants acceptance chaos bench)
 	@$(call group,Build and release,image install release docs-site docs-picture)
 	@$(call group,This clone,setup lock clean)
@@ -53,7 +51,7 @@ needs-%:
 $(STAMP): requirements/dev.txt pyproject.toml
 	@$(PACKAGES) python
 	@echo "Creating the virtual environment $(VENV) ..."
-	@$(PYTHON) -m venv $(VENV)
+	@$(PYTHON) -m venv --clear $(VENV)
 	@echo "Downloading and installing $$(grep -c == requirements/dev.txt) Python packages there ..."
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes --no-deps -r requirements/dev.txt
 	@echo "Installing the bridge there ..."
@@ -167,7 +165,7 @@ $(OLDER_MYSQL): build/mysql-%/bin/mysqld:
 MONGOSH := build/mongodb/bin/mongosh
 $(MONGOSH):
 	@echo "Downloading MongoDB, its tools and its shell ..."
-	@micromamba create --quiet --yes --prefix $(CURDIR)/build/mongodb --channel conda-forge mongodb mongo-tools nodejs=24 >/dev/null
+	@micromamba create --quiet --yes --prefix $(CURDIR)/build/mongodb --channel conda-forge mongodb mongo-tools nodejs=26 >/dev/null
 	@PATH="$(CURDIR)/$(@D):$$PATH" npm install --silent --global --prefix $(CURDIR)/build/mongodb --ignore-scripts --omit=optional mongosh@2.12.0
 
 # Without micromamba their tests are skipped, or fail with CI=true.
@@ -211,15 +209,6 @@ test-vault: export BRIDGE_TEST_VAULT := $(or $(OWN_VAULT),$(CURDIR)/$(HASHICORP)
 test-vault: needs-clocks $(if $(OWN_VAULT),,$(HASHICORP)) ## Run the tests that need Vault on HashiCorp's own server: the newest, or VAULT_VERSION
 	$$BRIDGE_TEST_VAULT version
 	$(PYTEST) $(ON_VAULT)
-
-IMAGE_PYTHON := build/python3.13
-$(IMAGE_PYTHON):
-	@echo "Downloading Python 3.13 ..."
-	@micromamba create --quiet --yes --prefix $(CURDIR)/$@ --channel conda-forge python=3.13 >/dev/null
-
-test-python: needs-clocks $(HASHICORP) $(IMAGE_PYTHON) ## Run TLS, templates and a rotation under Python 3.13, which the image has
-	@$(MAKE) --no-print-directory test-vault PYTHON=$(IMAGE_PYTHON)/bin/python VENV=build/venv3.13 \
-		ON_VAULT="-n 3 -m 'not acceptance' tests/integration/test_behind_proxy.py tests/unit/servers/swarm/test_connection.py tests/unit/model/content"
 
 test-engines: needs-engines ## Check rolls, aliases and image pins on the newest engines in Debian
 	$(BIN)/python -m pytest -m "engines or not engines" tests/integration/test_fidelity.py
@@ -272,23 +261,15 @@ docs-site: ## Build the documents as a site, in build/site; broken links are err
 	@NO_MKDOCS_2_WARNING=1 $(SITE)/bin/mkdocs build --strict --quiet
 	@echo "Open build/site/index.html, or: $(PYTHON) -m http.server --directory build/site"
 
+LOCK := $(BIN)/uv pip compile -q --universal --python-version 3.15 --generate-hashes --no-annotate --no-header --upgrade
 lock: $(STAMP) ## Update the locked versions of all dependencies
 	$(BIN)/python -m pip install --quiet uv
-	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
-		--upgrade --extra mysql --extra postgresql pyproject.toml -o requirements/run.txt
-	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
-		--upgrade pyproject.toml --group dev -o requirements/dev.txt
-	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
-		--upgrade --group pyproject.toml:image -o requirements/image.txt
-	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
-		--upgrade --group pyproject.toml:site -o requirements/site.txt
-	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
-		--upgrade --group pyproject.toml:moto -o requirements/moto.txt
-	$(BIN)/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate --no-header \
-		--upgrade --group pyproject.toml:django -o requirements/django.txt
+	$(LOCK) --extra mysql --extra postgresql pyproject.toml -o requirements/run.txt
+	$(LOCK) pyproject.toml --group dev -o requirements/dev.txt
+	for group in image site moto django; do $(LOCK) --group pyproject.toml:$$group -o requirements/$$group.txt || exit; done
 
-# BASE: an image with CPython 3.11 or newer, by tag or digest. IMAGE: the name of the result.
-BASE ?= python:3.13-slim
+# BASE: an image with CPython 3.15 or newer, by tag or digest. IMAGE: the name of the result.
+BASE ?= python:3.15-slim
 VERSION := $(shell sed -n 's/^__version__ = "\(.*\)"/\1/p' bridge/__init__.py)
 IMAGE ?= vault-swarm-bridge:$(VERSION)
 BUILT := build/image

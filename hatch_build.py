@@ -1,7 +1,5 @@
 """Writes the commit that a wheel is built from into it, for ``vault-bridge --version``."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from pathlib import Path
@@ -17,7 +15,7 @@ def revision_of(root: Path) -> str | None:
     command = ["git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"]
     try:
         described = subprocess.run(command, cwd=root, capture_output=True, text=True, check=True)  # noqa: S603
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return None
     return described.stdout.strip()
 

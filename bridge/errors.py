@@ -29,8 +29,6 @@ No message contains any part of a secret value (I6), so callers may log and prin
 keep whole responses in their attributes, so they are converted with ``raise ... from None``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 

@@ -1,7 +1,5 @@
 """Start the servers, then show rotations or open a shell on them."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The demo's last part: a dynamic PostgreSQL credential is rotated while tasks log in."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

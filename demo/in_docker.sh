@@ -2,7 +2,7 @@
 # Runs the demo in one throw-away container. The checkout is copied in, so nothing is mounted.
 set -eu
 
-base=${DEMO_BASE:-debian:12}
+base=${DEMO_BASE:-python:3.15-slim-bookworm}
 
 refuse() {
 	echo "$1" >&2
@@ -24,10 +24,10 @@ pass_on_controllers() {
 
 if [ "${1:-}" = inside ]; then
 	pass_on_controllers
-	echo "Installing make and Python in the container ..."
+	echo "Installing make in the container ..."
 	export DEBIAN_FRONTEND=noninteractive
 	apt-get -qq update
-	apt-get -qq install --yes --no-install-recommends make python3-venv ca-certificates >/dev/null
+	apt-get -qq install --yes --no-install-recommends make >/dev/null
 	exec make demo
 fi
 

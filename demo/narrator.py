@@ -1,7 +1,5 @@
 """The demo's output: headlines, timed steps, and commands as a user would run them."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 import time

@@ -1,7 +1,5 @@
 """The demo's servers, stack and bridge, all of which are removed afterwards."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -1,7 +1,5 @@
 """The demo's parts with a KV secret: each step, and the version that each container reads."""
 
-from __future__ import annotations
-
 import contextlib
 import secrets
 import time

@@ -1,7 +1,5 @@
 """Generates the reference pages from the code: ``make docs``."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Sequence

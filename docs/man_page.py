@@ -1,7 +1,5 @@
 """The manual page ``vault-bridge(1)``: all commands on one page, which ``/`` searches."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from inspect import cleandoc

@@ -1,7 +1,5 @@
 """Draws the manual's pictures: the output of plan, sync and status for an invented swarm."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Fills the page of reasons with the steps that the bridge gives, and writes the page of ranks."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from dataclasses import replace

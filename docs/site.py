@@ -4,8 +4,6 @@ On GitHub the pages link to files of the repository, such as ``../config/alerts.
 copies of them below ``repository/``.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from pathlib import Path

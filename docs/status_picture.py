@@ -3,8 +3,6 @@
 ``make docs`` leaves it out: it needs chromium, and its pixels depend on the machine's fonts.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

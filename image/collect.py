@@ -10,8 +10,6 @@ keeps dpkg's entries for the copied files, so that scanners find them. ``cyclone
 packages that are really in the image.
 """
 
-from __future__ import annotations
-
 import compileall
 import os
 import py_compile
@@ -145,7 +143,7 @@ def collect(tree: Tree, packages: list[Path]) -> None:
     """Put the interpreter, its library, the packages and their libraries into a tree."""
     interpreter = Path(sys.executable).resolve()
     tree.add(interpreter)
-    library = Path(sysconfig.get_path("stdlib"))
+    library = Path(sysconfig.get_path("stdlib")).resolve()
     tree.add_folder(library, library)
     version = f"python{sys.version_info.major}.{sys.version_info.minor}"
     for each in packages:

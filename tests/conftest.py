@@ -1,7 +1,5 @@
 """Fixtures for the real servers: one Vault and one swarm per run, and a lab for each test."""
 
-from __future__ import annotations
-
 import gc
 import os
 import tempfile

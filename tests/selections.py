@@ -4,8 +4,6 @@ Each target takes the tests with a mark, and the next takes those without it. So
 without an entry here. As a program, this prints the files of the main features.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from fnmatch import fnmatchcase

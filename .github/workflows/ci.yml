@@ -17,5 +17,5 @@ jobs:
   test:
     uses: ./.github/workflows/stages.yml
     with:
-      stages: '["test", "chaos", "servers", "delivery", "models", "guard", "vault", "python"]'
+      stages: '["test", "chaos", "servers", "delivery", "models", "guard", "vault", "macos"]'
       minutes: 60

@@ -31,6 +31,9 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - run: make release TAG="$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v7
         with:

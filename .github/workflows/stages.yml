@@ -27,19 +27,19 @@ jobs:
     timeout-minutes: ${{ inputs.minutes }}
     container:
       # The tests take their servers from Debian's packages, and start Docker engines of their own.
-      image: debian:12
+      image: python:3.15-slim-bookworm
       options: --privileged --cgroupns=host --init
     steps:
       - name: Install what the checkout and make need
         run: |
           apt-get -qq update
-          apt-get -qq install -y --no-install-recommends ca-certificates git make procps python3-venv
+          apt-get -qq install -y --no-install-recommends ca-certificates git make procps
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # a test runs the code of an earlier release
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v3  # for HashiCorp Vault, OpenTofu and Python 3.13
+      - uses: mamba-org/setup-micromamba@v3  # for HashiCorp Vault and OpenTofu
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none

@@ -7,8 +7,6 @@ cycles would keep those services waiting longer. Issuing comes last, because it 
 database. No action begins after 10 s.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
@@ -300,7 +298,7 @@ class Applier:
             return Outcome(action, Result.MOVED, str(error))
         except AnswerLost as error:
             return Outcome(action, Result.UNKNOWN, str(error))
-        except (SwarmUnreachable, Cancelled, WriteStillRunning):
+        except SwarmUnreachable, Cancelled, WriteStillRunning:
             raise
         except BridgeError as error:
             return Outcome(

@@ -8,8 +8,6 @@ crash does not lose them. Such a label may grant access, so the guard allows onl
 the former alias had.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager, suppress
 from typing import Any

@@ -8,8 +8,6 @@ The engine can only say whether a whole file is equal. Where that does not settl
 earlier version is read from Vault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -108,7 +106,7 @@ def version_that_introduced_content(
         try:
             fields = read(version)
             files = render_files(fields, action.content) if fields else {}
-        except (VaultError, ContentRefused):
+        except VaultError, ContentRefused:
             break  # this must never hold up a rotation
         if not files or any(files[file].reveal() != data[file].reveal() for file in data):
             break

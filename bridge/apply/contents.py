@@ -1,7 +1,5 @@
 """Stores a version's content in Docker secrets, and compares it with stored content."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 

@@ -6,8 +6,6 @@ a certificate, a version is held only where the one in use passed that same test
 that works in spite of a flaw.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 It cannot wait for the next rotation: with `max_versions=1`, that removes the value from Vault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 

@@ -11,8 +11,6 @@ service gets it. It does so again after issuing one or setting a version aside. 
 before that, followed by a clean-up, loses such a record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace

@@ -18,8 +18,6 @@ From twice ``rollout.timeout`` before the credential in use expires, the bridge 
 unchecked, since waiting would cause an outage.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, nullcontext
@@ -230,7 +228,7 @@ class LeaseManager:
             )
         try:
             outcome = self._store_new_credential(action, credential)
-        except (AnswerLost, Cancelled):
+        except AnswerLost, Cancelled:
             raise  # the Docker secret may have been created, and then needs the credential
         except SwarmUnreachable:
             credential.let_go()

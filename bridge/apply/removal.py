@@ -18,8 +18,6 @@ or ``MAX_REMOVALS_PER_READ`` removals, whichever comes first. The loop may suppl
 served other writes for up to a second before (``SwarmWatcher.recent_or_new_full_read``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Reads a new version from Vault, and the earlier ones with which it is compared."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Preflight checks of a configuration against its servers, with remedies. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing, suppress
 

@@ -4,8 +4,6 @@ By default only field names are used, if the engine reports them (``subkeys`` of
 each value is read once, checked and discarded. No value is shown.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

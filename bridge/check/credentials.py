@@ -4,8 +4,6 @@ The worst moment for an outage is just before a renewal or a replacement. The ti
 has left then is its *reserve*, and the least reserve of all secrets is the answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Checks how Vault is polled: by folder, as OpenBao allows, or by path, and how often."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Checks that `verify` passes and `precheck` can run; otherwise every rotation would fail."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from concurrent.futures import ThreadPoolExecutor
 

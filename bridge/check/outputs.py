@@ -1,7 +1,5 @@
 """Checks evidence, HTTP, notifications, and the status and requests in Vault. Sends nothing."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from pathlib import Path

@@ -4,8 +4,6 @@ The bridge never changes those settings. If a spec has no value, the engine's de
 ``stop-first``, and ``pause`` on failure.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from math import ceil, inf

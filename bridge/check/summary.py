@@ -1,7 +1,5 @@
 """Shortens the findings for a reader: one finding for each cause, and a count of what is fine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import replace
 

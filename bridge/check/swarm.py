@@ -1,12 +1,10 @@
 """Checks that the engine is a manager and that the configured services can be rolled safely."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from posixpath import basename, normpath
-from typing import Any, TypeVar
+from typing import Any
 
 from bridge import encode
 from bridge.check.logins_and_probes import check_probes
@@ -60,8 +58,6 @@ from bridge.observe.swarm.read import read_swarm_view
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
 
-_T = TypeVar("_T")
-
 _SOCKET_PARENT_FOLDERS = ("/", "/run", "/var", "/var/run")
 _BEHIND_GUARD = (
     "the guard hides images, mounts and placement, so the services' own settings are not checked:"
@@ -80,7 +76,7 @@ def check_swarm(
     host = settings.docker.host
     notes: list[Finding] = []
 
-    def optional(read: Callable[[], _T]) -> _T | None:
+    def optional[T](read: Callable[[], T]) -> T | None:
         """Return the result of a call that a guard or a proxy may deny; None if it does."""
         if GUARD_VERSION_KEY in engine:
             return None  # a guard would log the call as a refusal

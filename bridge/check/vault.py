@@ -1,7 +1,5 @@
 """Checks that Vault is reachable and grants what the configuration needs."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace

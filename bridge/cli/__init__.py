@@ -4,8 +4,6 @@ Each command imports its dependencies when it is called. So `--help` needs no SD
 runs `status` each minute pays only for that command.
 """
 
-from __future__ import annotations
-
 import atexit
 import errno
 import gc

@@ -1,7 +1,5 @@
 """The command ``adopt``, which takes over hand-made Docker secrets."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from typing import IO, Any

@@ -3,8 +3,6 @@
 The copy connects with the operator's own rights.
 """
 
-from __future__ import annotations
-
 import os
 import tarfile
 import time
@@ -167,7 +165,7 @@ def _add_base64_decode_to_entry(config: str, value: ValueInUse, *, dry_run: bool
             write_atomically(file, text.encode(), former.st_mode & 0o777)
             with suppress(PermissionError):  # only root gives a file away
                 os.chown(file, former.st_uid, former.st_gid)
-    except (OSError, UnicodeError, click.UsageError):
+    except OSError, UnicodeError, click.UsageError:
         return None
     return source.file
 

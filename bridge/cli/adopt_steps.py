@@ -1,7 +1,5 @@
 """The steps of ``adopt``: compare with Vault, request the adoption, and print the result."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Collection, Iterable, Mapping

@@ -1,7 +1,5 @@
 """The command ``check``, which reports problems with a set-up."""
 
-from __future__ import annotations
-
 import sys
 import time
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Shell completion: the shell's script, and the names of secrets."""
 
-from __future__ import annotations
-
 import click
 from click.shell_completion import BashComplete, CompletionItem, FishComplete, ZshComplete
 

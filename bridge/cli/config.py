@@ -1,7 +1,5 @@
 """The commands ``config show``, ``config convert`` and ``config schema``."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

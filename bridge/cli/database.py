@@ -1,7 +1,5 @@
 """The commands ``database setup`` and ``database leave``, which print scripts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """The command ``deploy``, which applies an edit or a new image to the bridge's own stack."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

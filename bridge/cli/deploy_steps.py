@@ -3,8 +3,6 @@
 The launcher calls it before and after `docker stack deploy`, with a folder that both calls share.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """The command ``evidence``, which reads, verifies and shows the audit records."""
 
-from __future__ import annotations
-
 import sys
 
 import click

@@ -1,7 +1,5 @@
 """The steps of ``evidence``: read the records, verify their chain, and print them."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time
@@ -210,7 +208,7 @@ def _print_records(records: Sequence[Record]) -> None:
     ]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in rows:
-        click.echo("  ".join(map(str.ljust, row, widths)).rstrip())
+        click.echo("  ".join(map(str.ljust, row, widths, strict=True)).rstrip())
 
 
 def _configured_audit_files(configuration: Configuration | None) -> tuple[str, ...]:

@@ -1,7 +1,5 @@
 """The command ``guard``, which stands between a bridge and the engine."""
 
-from __future__ import annotations
-
 import queue
 import signal
 import sys

@@ -1,7 +1,5 @@
 """The command ``health``, which queries the local bridge."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable

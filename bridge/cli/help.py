@@ -1,7 +1,5 @@
 """The help: the commands grouped by task, and examples of each, also for the reference."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import click

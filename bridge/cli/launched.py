@@ -1,7 +1,5 @@
 """Prepares a command that the launcher started: selects its configuration, installs its login."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from contextlib import suppress

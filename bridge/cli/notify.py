@@ -1,7 +1,5 @@
 """The command ``notify --test``, which tests the receivers of notifications."""
 
-from __future__ import annotations
-
 import click
 
 from bridge.cli.check import print_findings_and_exit

@@ -1,7 +1,5 @@
 """Prints the plain messages of commands, and writes their files."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The command ``plan``, which shows the pending changes."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The command ``policy``, which prints least-privilege policies."""
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The command ``render``, which gives `docker stack deploy` the current Docker secrets' names."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

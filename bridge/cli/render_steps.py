@@ -1,7 +1,5 @@
 """The steps of ``render``: read the swarm, and print the names under the keys of a stack."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 

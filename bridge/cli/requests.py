@@ -1,7 +1,5 @@
 """The operators' commands. Each stores a request in the swarm, and needs only Docker."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -1,7 +1,5 @@
 """The command ``run``, which rotates until it is stopped."""
 
-from __future__ import annotations
-
 import signal
 import sys
 import time

@@ -1,7 +1,5 @@
 """Shows rollouts on a terminal, with a live line for each service."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

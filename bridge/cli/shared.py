@@ -1,7 +1,5 @@
 """Code that the commands share: options, a loop that stops on signals, and output."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal
@@ -65,7 +63,7 @@ def parse_time_option(
     try:
         parsed = datetime.fromisoformat(value.strip())
         return (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         message = "a date or a time is needed, as 2026-11-01 or 2026-11-01T09:30+01:00, or 7d for"
         raise click.BadParameter(f"{message} seven days ago") from None
 

@@ -1,7 +1,5 @@
 """The command ``status``, which shows all secrets as a table, or one secret in full."""
 
-from __future__ import annotations
-
 import sys
 
 import click

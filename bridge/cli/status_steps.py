@@ -1,7 +1,5 @@
 """The steps of ``status``: plan with the cheapest source that suffices, and print the result."""
 
-from __future__ import annotations
-
 import sys
 import time
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The command ``sync``, which rotates until nothing is left to do."""
 
-from __future__ import annotations
-
 import gc
 import sys
 import time

@@ -1,7 +1,5 @@
 """Finds the engine that the ``docker`` command would use."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping
@@ -40,7 +38,7 @@ def docker_settings_from_environment(environ: Mapping[str, str]) -> tuple[dict[s
     try:
         meta = json.loads(read_bytes(folder / "contexts/meta" / key / "meta.json"))
         host = str(meta["Endpoints"]["docker"]["Host"])
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         raise _context_error(origin, f"it is missing or unreadable in {folder}") from None
     return _docker_host_and_tls_settings(host, folder / "contexts/tls" / key / "docker"), origin
 
@@ -50,9 +48,9 @@ def _current_context(config: Path) -> str:
         return str(
             json.loads(decode(read_bytes(config)).strip() or "{}").get("currentContext") or ""
         )
-    except (FileNotFoundError, NotADirectoryError, PermissionError):
+    except FileNotFoundError, NotADirectoryError, PermissionError:
         return ""  # as for `docker`; a service's user often has no home
-    except (OSError, ValueError, AttributeError):
+    except OSError, ValueError, AttributeError:
         raise _context_error(
             str(config), "it is not valid JSON, so the context is unknown"
         ) from None

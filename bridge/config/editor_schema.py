@@ -1,7 +1,5 @@
 """The configuration's keys as JSON Schema, and plain messages for the errors against it."""
 
-from __future__ import annotations
-
 import ast
 import copy
 import inspect

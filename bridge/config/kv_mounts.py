@@ -1,7 +1,5 @@
 """The KV mounts that a configuration uses, and the one that is the installation's own."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.model.configuration.desired import Desired

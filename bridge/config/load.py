@@ -1,7 +1,5 @@
 """Converts the configuration to the model's values, and reports all its errors at once."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterator, Mapping

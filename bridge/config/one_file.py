@@ -1,7 +1,5 @@
 """Merges the configuration into one file, with its includes and defaults applied."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, cast
 

@@ -4,8 +4,6 @@ They tolerate malformed raw data, so that they can run alongside the schema and 
 error at once.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

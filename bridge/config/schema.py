@@ -1,7 +1,5 @@
 """The whole configuration as pydantic models."""
 
-from __future__ import annotations
-
 import glob
 from collections.abc import Iterator
 from functools import cache

@@ -1,7 +1,5 @@
 """The parts of the configuration about secrets: their sources, services, checks and trees."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache
 from pathlib import Path

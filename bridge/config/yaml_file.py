@@ -3,8 +3,6 @@
 Line numbers take more memory than the data, so they are computed only when one is needed.
 """
 
-from __future__ import annotations
-
 import glob
 import json
 import os
@@ -145,7 +143,7 @@ def _without_surrogate_pairs(text: str) -> str:
         return text
     try:
         json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
     return _JSON_ESCAPE.sub(lambda m: json.loads(f'"{m[1]}"') if m[1] else m[0], text)
 
@@ -210,7 +208,7 @@ def yaml_text_with_key_added(text: str, parent: Key, name: str, value: str) -> s
         edited = f"{text[: first_key.index]}{name}: {value}{separator}{text[first_key.index :]}"
         before = parse_yaml_text("", text)
         after = parse_yaml_text("", edited)
-    except (LookupError, yaml.YAMLError, ConfigError):
+    except LookupError, yaml.YAMLError, ConfigError:
         return None
     # Through an anchor, the key would reach other mappings too.
     if after.problems or after.data != _with_nested_value(before.data, (*parent, name), value):

@@ -6,8 +6,6 @@ given again. In 6.0.4, the last mapping in ``<<: [*a, *b]`` wins instead of the 
 nodes alone takes as long as all of this module, and 45 MiB for 10,000 secrets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from sys import intern
 from typing import Any
@@ -122,7 +120,7 @@ class Parser:
             value = self._loader.construct_document(
                 yaml.ScalarNode(tag, text, event.start_mark, event.end_mark)
             )
-        except (ValueError, LookupError, AttributeError):
+        except ValueError, LookupError, AttributeError:
             message = "not YAML: an invalid date, number or boolean; put text in quotes"
             raise YamlRefused(self._line, message) from None
         return IntWithYamlText(value, text) if type(value) is int else value

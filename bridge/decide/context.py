@@ -5,8 +5,6 @@ remembers, and the time. If an action has failed before, the memory has a *backo
 before the next try.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -5,8 +5,6 @@ which say why a change must wait. It also says when to decide again. Each step t
 returns a value, without I/O, and the plan is the sum of their results.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bridge.decide.aliases.stale_deploys import plan_stale_deploy_reports

@@ -1,7 +1,5 @@
 """The result of one step of a cycle. The plan is the sum of all steps' results."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 

@@ -10,8 +10,6 @@ versions are stored and nobody runs ``forget``. The names to look for then come 
 the names of the secret's files, and any further names in the label ``hand_made``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

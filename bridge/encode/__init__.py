@@ -3,8 +3,6 @@
 The encoders here are pure. ``yaml`` and ``console`` need libraries and are imported separately.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -1,7 +1,5 @@
 """The console through which all styled output passes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import IO
 

@@ -1,7 +1,5 @@
 """Writes YAML that PyYAML (YAML 1.1) and Docker (YAML 1.2 numbers) parse identically."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """An append-only file. Each line is synced to disk before the next one is written."""
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress

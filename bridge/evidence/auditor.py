@@ -8,8 +8,6 @@ new leader that finds the head lost or out of date cannot know whether others ha
 goes on from the last record that it has, and says so in its ``leads``.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -272,7 +270,7 @@ class Auditor:
         try:
             seq = int(last["seq"])
             intact = hash_of(last) == last["hash"] and last.get("instance") == self._author.instance
-        except (KeyError, ValueError, TypeError):
+        except KeyError, ValueError, TypeError:
             return
         if intact and self._is_tail_lost and time_of(last) >= parse_seconds(head.at):
             # the latest record that it has

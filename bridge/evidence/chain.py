@@ -4,8 +4,6 @@ The hash of a record is SHA-256 over its canonical form (RFC 8785), without the 
 log pipeline may write the fields in any order.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -288,7 +286,7 @@ def is_intact(record: Record) -> bool:
     """Return whether a record's hash is that of its content."""
     try:
         return hash_of(record) == record.get("hash")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
 
 

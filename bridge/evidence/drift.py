@@ -8,8 +8,6 @@ After downtime, the bridge compares with the rollouts recorded in the labels. It
 services written since the last record, so it may miss that a service was removed meanwhile.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -15,8 +15,6 @@ This finds a restore that the leader could not notice, and the forks of releases
 shorter branch cannot be told from a crash, and is a note.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Groups records into rotations: when each began, who requested it, and its outcome. Pure."""
 
-from __future__ import annotations
-
 import json
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Opens an audit file or a log, as logrotate may have compressed it."""
 
-from __future__ import annotations
-
 import importlib
 import zlib
 from collections.abc import Iterator
@@ -31,7 +29,7 @@ def open_log(file: Path) -> Iterator[IO[bytes]]:
         return
     try:
         module = importlib.import_module(_MODULES[file.suffix])
-    except (KeyError, ImportError):
+    except KeyError, ImportError:
         raise OSError(0, f"{file.suffix} is not supported: decompress it first") from None
     try:
         with module.open(file, "rb") as stream:

@@ -8,8 +8,6 @@ A credential is valid until it was seen to end. A request to revoke proves nothi
 it, and may then fail to drop the user.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence

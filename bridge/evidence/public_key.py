@@ -1,7 +1,5 @@
 """Verifies Vault's signatures with exported public keys, without Vault. Slow to import."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

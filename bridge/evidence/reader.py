@@ -1,7 +1,5 @@
 """Reads records from files, from the log, or from the output of `docker service logs`. Pure."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -76,7 +74,7 @@ def _parse_record_or_log_line(
         if entry.startswith('{"', start):
             return UnreadableLine.DAMAGED
         value, end = None, 0
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return UnreadableLine.UNKNOWN
     whole = value if isinstance(value, dict) and end == len(entry) else {}
     if _extract_record(whole) is not None:

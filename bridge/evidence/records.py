@@ -3,8 +3,6 @@
 A record contains names, numbers, times and the log's messages, but no value, lease id or accessor.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The output of `vault-bridge evidence`: a table, CSV, or a Markdown page for an auditor."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The calls that the guard answers. Each reads the engine, asks the rules, and then writes."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re
@@ -76,7 +74,7 @@ def handle_request(
             object_id = next(filter(_ID.fullmatch, path.split("/")), "")
             try:
                 body = json.loads(content) if method == "POST" else None
-            except (ValueError, RecursionError):
+            except ValueError, RecursionError:
                 raise GuardRefusal(GuardRule.BODY, "the body is no JSON") from None
             call = _DockerApiRequest(
                 rules=rules,

@@ -1,7 +1,5 @@
 """The guard's connection to the engine. No header or byte of a client's request passes here."""
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import Iterator, Mapping

@@ -5,8 +5,6 @@ So the index of a new Docker secret bounds how many were created since the last 
 whichever guard or client. They are counted again only if that bound reaches the quota.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The ways in which a request fails: the guard refuses it, or the engine does."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from http import HTTPStatus
 

@@ -1,21 +1,17 @@
 """The fields that the guard reads from a body. Each has an exact type; all others are dropped."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from bridge.guard.refusals import GuardRefusal, GuardRule
 from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.versions.labels import PREFIX
 
-_T = TypeVar("_T")
-
 _COUNTS = {"Replicated": "Replicas", "ReplicatedJob": "TotalCompletions"}
 """The key of a service's count, by its mode. The global modes have none."""
 
 
-def typed_body_field(body: object, kind: type[_T], *keys: str) -> _T:
+def typed_body_field[T](body: object, kind: type[T], *keys: str) -> T:
     """Return the value below some keys; the empty one of its kind if it is absent."""
     value: Any = body
     for key in keys:

@@ -4,8 +4,6 @@ Labels prove that a Docker secret is the instance's, so the rules bind those lab
 configured ones. Each ``check`` raises ``GuardRefusal``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 

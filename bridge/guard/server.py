@@ -1,7 +1,5 @@
 """Serves the guard's socket with uvicorn; calls of the engine run in threads."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -258,7 +256,7 @@ def _has_no_listener(path: Path) -> bool:
         probe.setblocking(False)
         try:
             probe.connect(str(path))
-        except (ConnectionRefusedError, FileNotFoundError):
+        except ConnectionRefusedError, FileNotFoundError:
             return True
         except OSError:
             return False  # its queue is full, or it is another user's

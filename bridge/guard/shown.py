@@ -3,8 +3,6 @@
 A listing maps each key to ``True`` for the whole value, to another listing, or to a function.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial

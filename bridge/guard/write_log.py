@@ -6,8 +6,6 @@ A line has names alone. The values of labels are left out too: a lease's id or a
 reader revoke it. The one exception is the leader's host.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time
@@ -147,7 +145,7 @@ def annotate_leader_lease_write(
 def _read_leader_lease_holder(labels: Mapping[str, str]) -> LeaderLeaseHolder | None:
     try:
         return LeaderLeaseHolder.read(labels)
-    except (RecursionError, OverflowError):  # the client chooses the JSON
+    except RecursionError, OverflowError:  # the client chooses the JSON
         return None
 
 

@@ -6,8 +6,6 @@ could take the name, so each side asks the kernel for the other's user. The clie
 and gets one line of JSON.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import os
@@ -48,7 +46,7 @@ def query_health(instance: str, timeout: float = HEALTH_TIMEOUT) -> Health:
         return Health(healthy=answer["healthy"] is True, message=str(answer["message"]))
     except _NotAnswered as error:
         return Health(healthy=False, message=str(error))
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         message = f"the bridge of the instance {instance} gives no answer within {timeout:g} s"
         return Health(healthy=False, message=message)
 
@@ -66,7 +64,7 @@ def query_vault_snapshot(
     """
     try:
         return _send_query(instance, [_VAULT_SNAPSHOT_QUERY, *refresh], timeout)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

@@ -1,7 +1,5 @@
 """The heartbeat of a running bridge: written by its loop, read by health checks and pages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Parses durations such as ``1h30m``. Avoids pydantic, which command options do not need."""
 
-from __future__ import annotations
-
 import re
 
 from bridge.model.text.times import UNITS

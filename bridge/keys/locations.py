@@ -3,8 +3,6 @@
 It needs no pydantic, so that a command without a configuration starts quickly.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

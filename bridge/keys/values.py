@@ -4,8 +4,6 @@ Each is a pydantic type that parses user input. A validation error shows the exp
 quotes the input.
 """
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from typing import Annotated, Any, Self

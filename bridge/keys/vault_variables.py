@@ -5,8 +5,6 @@ Each one is either followed or named as ignored. ``vault`` reads only ``VAULT_X`
 with the address decides which of the two commands is imitated.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass

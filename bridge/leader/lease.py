@@ -14,8 +14,6 @@ would change hands each time. A node that is down does not prove that the leader
 it may only be cut off.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 import uuid
@@ -215,7 +213,7 @@ class LeaderLease:
                 continue
             except NameTaken:
                 taken += 1
-            except (KeyError, TypeError, ValueError, AttributeError):
+            except KeyError, TypeError, ValueError, AttributeError:
                 name = leader_lease_config_name(self._instance)
                 raise SwarmUnreachable(
                     f"the Docker config {name}, the leader's lease, is not understood",

@@ -9,8 +9,6 @@ a leader does: each restart would be one more refused login, and Vault locks a r
 them.
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 

@@ -16,8 +16,6 @@ always imports all rules and all kinds of sources, since the swarm may have vers
 that is no longer configured.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager, suppress
 from dataclasses import replace

@@ -13,8 +13,6 @@ the last read of the swarm.
 - A standby keeps reading the swarm for this purpose, if there are leases.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

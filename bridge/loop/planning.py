@@ -31,8 +31,6 @@ services, and for at most 30 s. Some writes are never postponed: issuing, ``--re
 adoption, and the switch of an alias that holds a bad value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from math import inf

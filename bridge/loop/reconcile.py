@@ -1,7 +1,5 @@
 """Runs one cycle: lead, observe, decide, apply, remember. It never waits for services."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace

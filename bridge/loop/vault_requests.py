@@ -12,8 +12,6 @@ has that version, the position is a time on Vault's clock, because Vault reuses 
 after a restore.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace

@@ -4,8 +4,6 @@
 them in each period, because a renewal follows immediately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Wires up one bridge: its servers, its leadership, and the cancellation of their waits."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from bridge.config import Configuration

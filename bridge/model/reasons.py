@@ -3,8 +3,6 @@
 ``docs/reference/reasons.md`` explains each reason, and ``decide/status/advice`` has its next steps.
 """
 
-from __future__ import annotations
-
 from enum import Enum, StrEnum, auto
 from typing import Self
 

@@ -4,8 +4,6 @@ Nothing waits for a verification, and one that is no longer needed is abandoned.
 the attempts that are due, each in its own thread. A finished attempt wakes the loop.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ reports whether a given value equals the stored one, see ``Swarm.holds``. Each v
 Vault once, and nothing is written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 

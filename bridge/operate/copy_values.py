@@ -7,8 +7,6 @@ nothing is overwritten, and a run that is interrupted leaves each path complete 
 engine confirms the bytes of each value first, so the source of a file needs no trust.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

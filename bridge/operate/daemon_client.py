@@ -5,8 +5,6 @@ snapshot is used if it comes from the same Vault; the rest of the two configurat
 command itself reads the paths that the bridge does not watch, such as those of a new entry.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Sequence
 from contextlib import closing
@@ -169,7 +167,7 @@ def _fetch_snapshot(
     try:
         view = read_vault_view(answer["view"])
         memory = read_memory(answer["memory"])
-    except (AttributeError, KeyError, ValueError, TypeError):
+    except AttributeError, KeyError, ValueError, TypeError:
         return None
     if not any(source in view.paths for source in sources):
         return None

@@ -3,8 +3,6 @@
 This needs only Docker: each read of the swarm shows the remaining work.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from math import inf

@@ -4,8 +4,6 @@ The leader keeps such a read out of its cache. Otherwise `rollback` would start 
 very version that it is about to set aside.
 """
 
-from __future__ import annotations
-
 import time
 import uuid
 from collections.abc import Callable, Iterable, Sequence
@@ -188,9 +186,9 @@ def mark_if_writes_repeat_current_value(
             _write_has_same_bytes_as_version(write, current, secret, vault, swarm)
             for write in writes
         )
-    except (ContentRefused, VaultRefused):
+    except ContentRefused, VaultRefused:
         return fresh  # a write that does not fit, or was deleted, is the mistake
-    except (VaultError, SwarmError):
+    except VaultError, SwarmError:
         return VaultReadAnswer(error="its latest write could not be compared", began=fresh.began)
     return replace(fresh, is_unchanged=is_unchanged)
 

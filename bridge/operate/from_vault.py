@@ -5,8 +5,6 @@ access to Docker requests them by a write to a KV path. The request may be read 
 written, so it must not undo a later command, or approve a later version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -5,8 +5,6 @@ the present state rules out is refused at once. The running bridge decides the r
 ``operate.follow`` waits for its answer.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Gives an operator's `rollback` its target, or refuses it with the way out."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

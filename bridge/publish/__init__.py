@@ -4,8 +4,6 @@ Each sink is a projection of a cycle's observations, decisions and actions. It t
 returns at once. Slow work runs in the sink's own thread, behind a bounded queue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Protocol
 

@@ -1,21 +1,16 @@
 """The HTTP server's certificate and token files, reloaded when they change."""
 
-from __future__ import annotations
-
 import hmac
 import os
 import ssl
 from base64 import b64decode
 from collections.abc import Callable
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from bridge.errors import BridgeError, Exit
 from bridge.model.reporting.events import Event
 from bridge.runtime.logs import Log
 from bridge.runtime.text_files import read_text
-
-_T = TypeVar("_T")
 
 
 class UnusableHttpServerFile(BridgeError):
@@ -24,7 +19,7 @@ class UnusableHttpServerFile(BridgeError):
     exit_code = Exit.USAGE
 
 
-class AutoReloadedValue(Generic[_T]):
+class AutoReloadedValue[T]:
     """A value loaded from files, and reloaded when one of them changes.
 
     Args:
@@ -33,14 +28,14 @@ class AutoReloadedValue(Generic[_T]):
         log: A structlog logger, which gets one line when the files become unusable.
     """
 
-    def __init__(self, files: tuple[str, ...], load: Callable[[], _T], log: Log) -> None:
+    def __init__(self, files: tuple[str, ...], load: Callable[[], T], log: Log) -> None:
         self._files = files
         self._load = load
         self._log = log
         self._last_stamps: object = tuple(map(_file_fingerprint, self._files))
         self._value = load()
 
-    def __call__(self) -> _T:
+    def __call__(self) -> T:
         """Return the current value, or the last good one while the files are unusable."""
         stamps = tuple(map(_file_fingerprint, self._files))
         if stamps != self._last_stamps:

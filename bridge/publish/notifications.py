@@ -7,8 +7,6 @@ These are daemon threads, because Apprise's own thread pools block the exit. App
 is discarded, because it quotes URLs.
 """
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

@@ -1,7 +1,5 @@
 """The HTTP routes: each path with its handler."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bridge.report.http.answers import RouteHandler

@@ -1,7 +1,5 @@
 """The sink that serves HTTP. It keeps the latest cycle for all requests."""
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 import threading

@@ -10,8 +10,6 @@ uvicorn serves the requests; this module adds the connection limit, the timeout 
 clients cannot block uvicorn as they block threaded servers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import socket
@@ -113,7 +111,7 @@ class _Connection(H11Protocol):
             secured = await asyncio.get_running_loop().start_tls(
                 cast("asyncio.WriteTransport", transport), self, secure(), server_side=True
             )
-        except (OSError, ssl.SSLError, asyncio.CancelledError):
+        except OSError, ssl.SSLError, asyncio.CancelledError:
             secured = None
         if secured is None or secured.is_closing():
             self.slots.abort(self)

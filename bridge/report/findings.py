@@ -1,7 +1,5 @@
 """Prints the findings of ``check``, each with its location and remedy."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable

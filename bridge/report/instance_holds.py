@@ -1,7 +1,5 @@
 """Presents the holds that apply to all secrets of an instance, and not to a single secret."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 
 from bridge.model.cycle.conditions import Condition, Hold

@@ -3,8 +3,6 @@
 The terminal, the status page and notifications all use these sentences.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ Say that `db_v2` fails on `api`, which returns to `db_v1`. The page says "v2 fai
 and ``wait`` says "v2 failed on api and was rolled back". Both word the same ``Setback``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

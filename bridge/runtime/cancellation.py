@@ -14,15 +14,12 @@ stop waiting for it. The effect depends on the request:
   after ``kill -9``. No other bridge can thus take over while that write may still take effect.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Generator
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from math import inf
-from typing import TypeVar
 
 from bridge.errors import Cancelled
 from bridge.runtime.clock import boot_clock
@@ -36,8 +33,6 @@ Docker kills a process 10 s after SIGTERM, and the lease must be released before
 
 LEASE_CHECK_INTERVAL = 1.0
 """Seconds between two checks of the lease during a wait."""
-
-_T = TypeVar("_T")
 
 
 @dataclass(slots=True)
@@ -163,7 +158,7 @@ class Cancellation:
                 self._wait_until_next_check(wakeup, left)
                 self.raise_if_cancelled()
 
-    def run(self, call: Callable[[], _T], *, write: bool = False) -> _T:
+    def run[T](self, call: Callable[[], T], *, write: bool = False) -> T:
         """Call a function that may hang, and return its result.
 
         Args:
@@ -214,9 +209,9 @@ class Cancellation:
         wakeup.wait(min(seconds, LEASE_CHECK_INTERVAL, self._seconds_until_cancellation()))
 
 
-def start_in_thread(call: Callable[[], _T]) -> Future[_T]:
+def start_in_thread[T](call: Callable[[], T]) -> Future[T]:
     """Start a call in a thread that, unlike those of an executor, does not delay the exit."""
-    result: Future[_T] = Future()
+    result: Future[T] = Future()
 
     def work() -> None:
         try:

@@ -10,8 +10,6 @@ clock once, when it first sees it, and counts elapsed time from there. If the cl
 start-up, those durations are wrong by the same amount.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -3,12 +3,9 @@
 With metrics disabled, each costs one addition.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping
 from enum import StrEnum
-from typing import Generic, TypeVar
 
 
 class RequestOutcome(StrEnum):
@@ -30,10 +27,7 @@ class NotificationOutcome(StrEnum):
     DROPPED = "dropped"  # the queue was full
 
 
-E = TypeVar("E", bound=StrEnum)
-
-
-class Counters(Generic[E]):
+class Counters[E: StrEnum]:
     """Thread-safe counters, one for each outcome.
 
     Args:

@@ -7,8 +7,6 @@ Tracebacks never contain local variables (I6). structlog's usual setup prints th
 console if rich is installed. The messages of unexpected errors are left out, too.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import sys

@@ -1,7 +1,5 @@
 """Identifies processes and containers, so that others on this machine can detect their exit."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import pwd
@@ -21,7 +19,7 @@ def unique_id_of_this_process() -> str:
     try:
         pid = Path("/proc/self").readlink().name
         return f"{_own_boot_id_and_pid_namespace()}/{pid}/{_process_start_time(pid)}"
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return ""
 
 
@@ -68,7 +66,7 @@ def has_exited(process: str) -> bool:
             return _process_start_time(pid) != started
         except FileNotFoundError:
             return True
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return False
 
 

@@ -1,7 +1,5 @@
 """Tells Linux from the systems of laptops, where only some commands work."""
 
-from __future__ import annotations
-
 import sys
 import time
 

@@ -3,8 +3,6 @@
 Every failure is an ``OSError`` whose ``strerror`` gives the cause and quotes no content.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import json

@@ -1,7 +1,5 @@
 """Wakes a waiting thread on an event or a stop, safely even from a signal handler."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from threading import Lock
 

@@ -4,8 +4,6 @@ The server's error is quoted, since nothing else shows what is wrong with a crea
 should contain only the user name, but the password is masked to be safe.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 import ssl

@@ -1,10 +1,7 @@
 """Writes the labels of Docker secrets and of the state config, with compare-and-set."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
-from typing import TypeVar
 
 from bridge.errors import NameTaken, OutOfSequence
 from bridge.model.stored.marks import labels_with_engine_errors_masked
@@ -14,12 +11,10 @@ from bridge.model.versions.labels import PREFIX, REFUSED_WRITE
 from bridge.model.versions.names import state_config_name
 from bridge.servers.swarm.writable import WritableSwarm
 
-_T = TypeVar("_T")
-
 _STATE_CONFIG_DATA = b"wishes and verdicts of vault-swarm-bridge\n"
 
 
-def retry_on_conflict(read_and_write: Callable[[], _T], *, tries: int = 3) -> _T:
+def retry_on_conflict[T](read_and_write: Callable[[], T], *, tries: int = 3) -> T:
     """Repeat a compare-and-set that another write has overtaken; the last attempt raises."""
     for _ in range(tries - 1):
         with suppress(OutOfSequence, NameTaken):

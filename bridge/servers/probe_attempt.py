@@ -1,7 +1,5 @@
 """Runs one attempt of a probe. Its response body or output is never read, kept or logged (I6)."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -5,8 +5,6 @@ printed, and errors contain only a scheme, a status and a kind of failure. Appri
 the first message, since it takes a second and some 50 MB.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import logging
 import re

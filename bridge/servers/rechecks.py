@@ -14,8 +14,6 @@ A new leader has no password for ``precheck``. It does not issue a credential ju
 because that would restart services (I5).
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence

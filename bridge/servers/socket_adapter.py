@@ -1,7 +1,5 @@
 """Lets ``requests`` use a connection that is not TCP: a Unix socket, or an ssh client."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from typing import Any

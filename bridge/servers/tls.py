@@ -1,7 +1,5 @@
 """Client TLS for every server that the bridge connects to, alike on all Python versions."""
 
-from __future__ import annotations
-
 import errno
 import re
 import ssl

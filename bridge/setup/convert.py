@@ -3,8 +3,6 @@
 Running services are first described as a stack's file would, so that both give the same entries.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Writes a first configuration, with comments, and the bridge's own stack from a few answers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Recognises a Redis server by its settings. It is a guess, and so only causes a warning."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any

@@ -5,8 +5,6 @@
 takes the current one from here, as an override file or as variables.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterator, Mapping, Sequence

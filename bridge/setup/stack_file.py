@@ -1,7 +1,5 @@
 """Reads the secrets in a stack's files, merged as ``docker stack deploy`` merges them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

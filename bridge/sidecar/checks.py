@@ -1,7 +1,5 @@
 """Finds settings that work in the operator's command, but would fail in a task of the stack."""
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -1,7 +1,5 @@
 """The deployment that the operator's files describe, compared with the running stack."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

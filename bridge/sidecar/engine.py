@@ -1,7 +1,5 @@
 """The engine with the operator's rights, for calls that the guard does not allow."""
 
-from __future__ import annotations
-
 import errno
 import time
 import uuid

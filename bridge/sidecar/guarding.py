@@ -4,8 +4,6 @@ The service keeps the key ``proxy``. An existing stack then moves over by an ord
 HAProxy is left behind to take the socket back.
 """
 
-from __future__ import annotations
-
 import re
 
 from bridge.model.swarm.service import GUARD_LABEL

@@ -1,7 +1,5 @@
 """The launcher script, and the settings that it passes to its commands."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Follows a deploy of the bridge's own stack until a new bridge leads."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress

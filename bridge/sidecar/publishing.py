@@ -4,8 +4,6 @@ Publishing the bridges' own port would not work: two of them may share a node, a
 knows the status.
 """
 
-from __future__ import annotations
-
 SERVICE = "status"
 """Key of the service, and of its Docker config."""
 

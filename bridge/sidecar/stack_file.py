@@ -1,7 +1,5 @@
 """Reads the image, environment, secrets, mounts and networks of the bridge's tasks."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

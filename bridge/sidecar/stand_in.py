@@ -5,8 +5,6 @@ local task. That is a bridge, if one has the wanted networks. Otherwise the comm
 service as a stand-in, and exits. The launcher repeats it there, and then removes the stand-in.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Checks that several kinds of sources share: capabilities, lifetimes, and complete logins."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from math import ceil
 from typing import TYPE_CHECKING

@@ -36,12 +36,10 @@ If the engine can return many documents with one request, a kind may also implem
 Of a generation's labels, only those of ``Leased`` are read back.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from bridge.keys.base import Model
 from bridge.model.configuration.desired import Content, Desired
@@ -57,12 +55,6 @@ from bridge.sources.validation import ValidationErrors
 
 if TYPE_CHECKING:
     from bridge.servers.vault import Vault
-
-S = TypeVar("S", bound=Source)
-"""The kind's ``Source``."""
-
-M = TypeVar("M", bound=Model)
-"""The section of the configuration below the kind's key."""
 
 InUse = Callable[[str, str], bool]
 """Reads the swarm and returns whether a static role's password is in use.
@@ -110,7 +102,7 @@ class PreparedCredential:
     lasting: bool = True
 
 
-class Kind(ABC, Generic[S, M]):
+class Kind[S: Source, M: Model](ABC):
     """One kind of source.
 
     Attributes:

@@ -1,7 +1,5 @@
 """Lists all kinds of sources."""
 
-from __future__ import annotations
-
 from bridge.model.versions.source import Source
 from bridge.sources.database.kind import Database
 from bridge.sources.kind import AnyKind

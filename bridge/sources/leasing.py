@@ -1,18 +1,17 @@
 """What all kinds with leases share: their base class, and the limits on the lifetime of a lease."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from bridge.errors import VaultRefused
+from bridge.keys.base import Model
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.stored.leased import lease_labels
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.labels import TTL
 from bridge.model.versions.source import Source
-from bridge.sources.kind import InUse, Kind, M, NewCredential, PreparedCredential, S
+from bridge.sources.kind import InUse, Kind, NewCredential, PreparedCredential
 from bridge.sources.validation import ValidationErrors, as_mapping
 
 if TYPE_CHECKING:
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
     from bridge.servers.vault.leases import IssuedCredential
 
 
-class LeasingKind(Kind[S, M]):
+class LeasingKind[S: Source, M: Model](Kind[S, M]):
     """A kind that sends ``Source.request`` with a custody token of its own for each generation."""
 
     def config_errors(

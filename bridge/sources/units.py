@@ -8,8 +8,6 @@ If a folder cannot be listed, its sources are read one by one for ``RETRY_LISTIN
 or until the next login. If the engine does not support listing, that applies to all of its folders.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Validation rules that several kinds share, applied to the raw data of one secret."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Fixtures for the scene, and for the servers that only ``make test-backends`` needs."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """An intermediate issuer in a real PKI engine."""
 
-from __future__ import annotations
-
 import pytest
 
 

@@ -1,7 +1,5 @@
 """Every kind of source, set up for the contract. A new kind is one function in ``KINDS``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """An nginx that serves a rotated certificate, and a client's check of it."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from pathlib import Path

@@ -1,7 +1,5 @@
 """One secret on one service, and a bridge that has exactly the policy that it prints."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The AWS engine, against the mock moto on loopback with dummy credentials."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator
 

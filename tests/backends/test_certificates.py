@@ -1,7 +1,5 @@
 """Certificates rotate in nginx while a client verifies chain, name and CRL in each handshake."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

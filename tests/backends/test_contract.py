@@ -1,7 +1,5 @@
 """The promises of every kind of source, under load and with exactly the printed policy."""
 
-from __future__ import annotations
-
 import itertools
 import signal
 import threading

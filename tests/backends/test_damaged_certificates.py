@@ -1,7 +1,5 @@
 """No certificate that cannot work reaches nginx, while a client verifies each handshake."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from functools import partial

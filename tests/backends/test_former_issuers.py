@@ -1,7 +1,5 @@
 """The issuer of a certificate in use is watched after the role has got another."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.backends.issuers import below  # noqa: F401

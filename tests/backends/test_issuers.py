@@ -1,7 +1,5 @@
 """`check` predicts the PKI engine's answer, and no service gets an invalid certificate."""
 
-from __future__ import annotations
-
 import re
 import time
 from itertools import product

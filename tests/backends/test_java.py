@@ -1,7 +1,5 @@
 """Java loads a task's PKCS#8 key and keystore, and completes a TLS handshake with them."""
 
-from __future__ import annotations
-
 import base64
 import subprocess
 from pathlib import Path

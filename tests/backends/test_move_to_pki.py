@@ -1,7 +1,5 @@
 """A stack with a hand-made pair moves to `pki`, while a client verifies each handshake."""
 
-from __future__ import annotations
-
 import ssl
 import subprocess
 from functools import partial

@@ -1,7 +1,5 @@
 """`precheck` through a real PgBouncer, which gives refusals and outages the same error code."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from contextlib import ExitStack, suppress

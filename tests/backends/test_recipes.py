@@ -1,7 +1,5 @@
 """The documented recipes, run as written: no login is refused, and former users are dropped."""
 
-from __future__ import annotations
-
 import signal
 import tempfile
 from collections.abc import Iterator

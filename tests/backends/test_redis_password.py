@@ -1,7 +1,5 @@
 """The recipe for a Redis service that shares one password with its clients refuses no request."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Runs the named parts of the benchmark, or all: make bench PARTS="scale rest"."""
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

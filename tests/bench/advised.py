@@ -6,8 +6,6 @@ services. The control is ``docker service update``, typed for one of the same se
 other. It takes 15 minutes.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Measures what one poll adds to Vault's audit log, against the size that `check` assumes."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator
 from contextlib import closing

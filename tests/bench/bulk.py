@@ -6,8 +6,6 @@ services roll at a time, since 1,000 would take most of an hour one by one. One 
 measurements of a size; details go to stderr.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

@@ -4,8 +4,6 @@ It runs standalone in a container's network namespace: ``client.py NAME...``. It
 in turn, prints ``begun`` once each has answered, and its results as JSON when its input closes.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import secrets

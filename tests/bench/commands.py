@@ -6,8 +6,6 @@ certificate and its key. Only the first service has a task. The first `sync` mir
 gives them to the services; the other calls follow it.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Each tree has a process of its own. They decide in turns, so both meet the same load.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

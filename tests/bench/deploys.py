@@ -4,8 +4,6 @@ The stack file never changes. The run without the loop is the control: each task
 rotation, and once for the first deploy after it.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import threading

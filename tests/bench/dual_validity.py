@@ -5,8 +5,6 @@ and a Docker secret, updates the service, and revokes the old lease at once. It 
 detects refusals.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections import defaultdict

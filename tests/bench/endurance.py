@@ -5,8 +5,6 @@ retry. A rotation counts once the service has the new credential and the former 
 The configuration is that of ``init``, with waiting times cut to a second.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

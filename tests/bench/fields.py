@@ -4,8 +4,6 @@ Each secret has an alias, and the status is written to Vault, as in the configur
 writes. A trigger announces the change, so that the polls of many paths do not add to the control.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import closing

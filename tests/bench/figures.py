@@ -1,7 +1,5 @@
 """Measurements, and the table in which ``make bench`` prints them."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -4,8 +4,6 @@ The servers are in memory and the clock is simulated, so that weeks take minutes
 by the bridge's own code count, not those of the servers.
 """
 
-from __future__ import annotations
-
 import argparse
 import functools
 import gc

@@ -3,8 +3,6 @@
 The rotation is that of ``rotation``. A short poll keeps waiting from hiding a difference.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 from collections.abc import Iterator

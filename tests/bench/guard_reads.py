@@ -4,8 +4,6 @@ The requests are those of a bridge that mirrors a new tree with aliases, and the
 The swarm has a service without tasks for each path.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Iterator, Sequence
 from contextlib import closing

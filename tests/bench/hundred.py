@@ -3,8 +3,6 @@
 The write falls into the middle of a poll. The control is ten services by hand, on the same fakes.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable
 from dataclasses import replace

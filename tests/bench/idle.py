@@ -3,8 +3,6 @@
 Each has stubs of its own, on which Vault lists the paths by folder. It takes twelve minutes.
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """An installation as ``init`` writes it, whose guard and bridges run as processes on this host."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Decision inputs for a swarm of any size, at rest except for one rollout."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bridge.model.configuration.desired import Desired

@@ -5,8 +5,6 @@ has its own bridge and a service of one task. The control is a twin service that
 the outage with the new value as a plain Docker secret. Times run from the database's return.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import time

@@ -4,8 +4,6 @@
 waiting. This needs Python 3.11: later versions allow only one profiler.
 """
 
-from __future__ import annotations
-
 import cProfile
 import pstats
 import signal

@@ -6,8 +6,6 @@ The bridge has its default of one service at a time. Both times run from the mom
 has revoked the leases until the engine calls the last update completed.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

@@ -4,8 +4,6 @@ Four installations rest side by side, each behind its own guard. Vault's audit l
 requests. Each path has its own folder, so that OpenBao reads path by path as Vault does.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import time

@@ -6,8 +6,6 @@ must first notice the value; the rest is Swarm's own update in both cases. The s
 exit 0 of ``wait``, so it includes the default bake.
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ Stubs stand in for the servers, so only the bridge is measured. Each control run
 on the same machine, against the same stubs.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import time

@@ -3,8 +3,6 @@
 The set-up is that of ``bulk``, but two services have a task.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace

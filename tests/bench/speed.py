@@ -1,7 +1,5 @@
 """Measures how soon a write to Vault reaches a service's spec, and what an idle ``sync`` costs."""
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 ``VaultStub`` has the metadata of many paths, ``EngineStub`` a swarm in memory at rest.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import socketserver

@@ -1,7 +1,5 @@
 """The bridge under test as a process of its own, and a record of what it uses."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import select

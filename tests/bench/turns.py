@@ -10,8 +10,6 @@
 The control of 2 and 3 has services of its own, and alternates with the bridge.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import statistics

@@ -1,7 +1,5 @@
 """Measures how soon ``wait`` exits, after the bake or at once, on real servers."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

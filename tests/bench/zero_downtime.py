@@ -4,8 +4,6 @@
 the control: it proves that the client detects failures.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

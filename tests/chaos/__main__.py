@@ -1,7 +1,5 @@
 """Runs a seeded schedule of faults against real servers, and judges the bridge from outside."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

@@ -1,7 +1,5 @@
 """Holds the auditor's report against the record of a run, and lets a revocation fail."""
 
-from __future__ import annotations
-
 import math
 import re
 import time

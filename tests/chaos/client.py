@@ -11,8 +11,6 @@ No server here checks a certificate, so each use of one is written as a success,
 the time of its revocation later.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import itertools

@@ -20,8 +20,6 @@
   dropped and the user revoked.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """The guards of a chaos run with ``--guard``: one before the engine of each bridge."""
 
-from __future__ import annotations
-
 import random
 import shutil
 from collections.abc import Iterator, Mapping

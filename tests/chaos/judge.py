@@ -27,8 +27,6 @@ with the next renewal. From a secret's third loss on, the bound begins after the
 replacements, which is 30 s to 3 min. A static pair that a rollback has split gets ten minutes more.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping

@@ -6,8 +6,6 @@ aliases, and its file never changes. It has a server, a migration (``restart: no
 to 40 s. Only the last two have a ``kind``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 KV = ("partner", "token")

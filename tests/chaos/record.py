@@ -1,7 +1,5 @@
 """Everything that a run has seen and done. Times are seconds since the epoch."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 

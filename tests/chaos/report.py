@@ -1,7 +1,5 @@
 """Prints the figures of a run, and keeps the evidence of its violations."""
 
-from __future__ import annotations
-
 import shutil
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence

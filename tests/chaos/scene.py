@@ -1,7 +1,5 @@
 """The servers, the stack and the two bridges of a chaos run."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 from contextlib import ExitStack

@@ -9,8 +9,6 @@ Runs under two minutes have no bad role and no power-off, and those under one mi
 Half of all losses hit one secret.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 from enum import StrEnum

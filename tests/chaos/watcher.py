@@ -1,7 +1,5 @@
 """Fills the record with the clients' logins, the engine's state and the bridge's claims."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """The command line as people and scripts use it: its output and exit codes."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 The tests count modules instead of seconds: each one named here takes longer than click itself.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Each test runs twice: over the servers in memory, and over the real ones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The two sides of the contract on leases: the fake, and a real Vault with a real PostgreSQL."""
 
-from __future__ import annotations
-
 import itertools
 import time
 import uuid

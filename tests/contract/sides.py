@@ -3,8 +3,6 @@
 All methods take and return names without the side's prefix.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import time

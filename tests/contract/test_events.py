@@ -4,8 +4,6 @@ Between two full reads of the swarm, it reads only objects that an event named, 
 tasks are changing.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.errors import NotFound

@@ -1,7 +1,5 @@
 """The bridge's assumptions about tasks that exit with 0, and about a swarm without history."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.text.times import parse_nanoseconds

@@ -1,7 +1,5 @@
 """The bridge's assumptions about failed updates and rollbacks."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

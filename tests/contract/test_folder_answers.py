@@ -1,7 +1,5 @@
 """The meaning of answers to a folder listing, including some that need a stub server."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Where the server lists a folder's metadata, the listing equals the reads of its paths."""
 
-from __future__ import annotations
-
 import itertools
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The models' assumptions about jobs of all forms, and about a restart delay."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.contract.sides import is_finished

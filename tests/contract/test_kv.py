@@ -1,7 +1,5 @@
 """The bridge's assumptions about Vault's KV version 2."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.errors import VaultRefused

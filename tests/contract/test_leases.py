@@ -1,7 +1,5 @@
 """The bridge's assumptions about Vault's database engine, its leases and their custody."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path

@@ -3,8 +3,6 @@
 It was observed on swarms of several machines, with the engines 20.10 and 28.5.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """The bridge's assumptions about Docker secrets and configs."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.errors import NameTaken, NotFound, OutOfSequence, SwarmRefused

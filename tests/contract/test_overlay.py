@@ -1,7 +1,5 @@
 """A crash on an overlay network rewrites its node, as a reboot does, but no earlier task."""
 
-from __future__ import annotations
-
 from bridge.observe.swarm.read import observe_whole_swarm
 from tests.support.fakes import FATAL
 

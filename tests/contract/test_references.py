@@ -1,7 +1,5 @@
 """The engine's handling of a service's references to secrets."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.errors import SwarmRefused

@@ -1,7 +1,5 @@
 """The bridge's assumptions about ended tasks after an engine's restart."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """The models' assumptions about static roles."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

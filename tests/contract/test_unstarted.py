@@ -1,7 +1,5 @@
 """The bridge's assumptions about tasks whose process never starts."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.contract.sides import SwarmSide

@@ -1,7 +1,5 @@
 """The bridge's assumptions about successful service updates."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

@@ -1,7 +1,5 @@
 """The meaning of Vault's answers, including some that need a stub server."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections.abc import Callable, Iterator, Mapping

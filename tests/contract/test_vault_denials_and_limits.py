@@ -1,7 +1,5 @@
 """The session's answer to a lasting 403, a rate limit and a large document, on the real server."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

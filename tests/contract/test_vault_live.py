@@ -1,7 +1,5 @@
 """The real server's answers in states that the fake lacks, and the bridge's reading of them."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Iterator

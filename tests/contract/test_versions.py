@@ -1,7 +1,5 @@
 """The bridge's assumptions about API versions: errors, headers and dropped fields."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

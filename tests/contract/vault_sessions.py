@@ -1,7 +1,5 @@
 """Sessions with a real or a stub Vault, and the rights that they have."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

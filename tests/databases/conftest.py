@@ -1,7 +1,5 @@
 """The fixture of a shop, whose administrator is also Vault's."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """Definers and sessions on MySQL and MariaDB."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The dry run prints the statements that the server then logs for the real run."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

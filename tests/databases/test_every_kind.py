@@ -1,7 +1,5 @@
 """The promises that the scripts keep on every kind of server."""
 
-from __future__ import annotations
-
 import re
 import shutil
 

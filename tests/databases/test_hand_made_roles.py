@@ -1,7 +1,5 @@
 """A role of MariaDB that no script has made, after a leak; the printed advice is followed."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import closing

@@ -1,7 +1,5 @@
 """On MongoDB: the rights of Vault's users, the server's log, and replica sets."""
 
-from __future__ import annotations
-
 import json
 import re
 

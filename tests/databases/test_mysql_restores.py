@@ -1,7 +1,5 @@
 """Restoring and leaving with two databases on MySQL and MariaDB loses no object and no right."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

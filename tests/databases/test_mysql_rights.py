@@ -1,7 +1,5 @@
 """On MySQL and MariaDB, Vault's users may do what the present user may."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Logs, switchovers, policies, backups and clients of MySQL and MariaDB."""
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import closing

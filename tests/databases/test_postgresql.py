@@ -1,7 +1,5 @@
 """Owners on PostgreSQL: what moves, what stays, and what a restore undoes."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """After a restore to an empty PostgreSQL, or a second run, all rights are as they were."""
 
-from __future__ import annotations
-
 import re
 
 import psycopg

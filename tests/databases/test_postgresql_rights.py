@@ -1,7 +1,5 @@
 """On PostgreSQL, Vault's users may do what the present user may: no more, and no less."""
 
-from __future__ import annotations
-
 import re
 
 import psycopg

@@ -1,7 +1,5 @@
 """The scripts and PostgreSQL's server: its log, its rules, a pooler, an upgrade and a swarm."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """The text of the scripts, and the values that may get into it."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

@@ -1,7 +1,5 @@
 """Backups that have the server's accounts, and are older than a rotation."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

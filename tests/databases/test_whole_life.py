@@ -1,7 +1,5 @@
 """A database moves in, is migrated, rotated and restored, and leaves, all under requests."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from urllib.parse import unquote, urlsplit

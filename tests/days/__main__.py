@@ -1,7 +1,5 @@
 """Plays rows by their names or draws them from a seed, or compares two saved runs."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """The breaches that are accepted, each with its reason and its price. None is a false success."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from math import inf
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Plays one row, second by second, on a swarm with a bridge and on its twin without one."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import replace
 from functools import partial

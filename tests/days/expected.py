@@ -4,8 +4,6 @@ Each row is a strict expected failure, for the listed promises only. Once it pas
 and keep one row of its fault in ``cases.py``.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import pytest

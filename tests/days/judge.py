@@ -1,7 +1,5 @@
 """The promises. They are judged from a day's record, without any of the bridge's code."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 from itertools import groupby

@@ -8,8 +8,6 @@
 - failed: breaks a promise that binds it, and no exception covers that.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from itertools import groupby
 from operator import attrgetter

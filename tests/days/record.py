@@ -1,7 +1,5 @@
 """The record of a day: the tasks, the writes, and what users were shown. Second 0 is the write."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple

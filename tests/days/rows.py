@@ -1,7 +1,5 @@
 """The dimensions of an ordinary day, and the rows that take one value from each."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import asdict, dataclass, replace
 from itertools import combinations, islice

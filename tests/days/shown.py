@@ -1,7 +1,5 @@
 """A bridge with the settings that `init` writes, and the outputs that its users see."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 from bridge.decide.cycle import decide

@@ -1,7 +1,5 @@
 """A row's services on a fake swarm, and what people do to them. The twin has such a stack too."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The demo's servers, for tests that follow a page from its first line."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -11,8 +11,6 @@ The first line names the file, and `` ...`` stands for lines that are left out. 
 in the shell of a page's reader, so it imports only the standard library.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A swarm whose secrets were made with `echo`, and switched with `docker service update`."""
 
-from __future__ import annotations
-
 import uuid
 
 from tests.docs.pages import blocks, instead, script_of, sections, steps, yaml_blocks

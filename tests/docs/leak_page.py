@@ -1,7 +1,5 @@
 """The blocks of the page on leaked credentials."""
 
-from __future__ import annotations
-
 from tests.docs.pages import blocks, sections
 
 PAGE = "docs/how-to/a-credential-leaked.md"

@@ -1,7 +1,5 @@
 """Extracts the commands from pages, and runs them as written on the tests' servers."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Compares the outputs that a page prints with real ones."""
 
-from __future__ import annotations
-
 import re
 
 

@@ -1,7 +1,5 @@
 """A user who follows pages in a shell, with a fresh Vault and a bridge without the stack."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, closing
 
 import pytest

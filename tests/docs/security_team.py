@@ -1,7 +1,5 @@
 """The security team of a company: it has Vault and the manual's policies, and no Docker."""
 
-from __future__ import annotations
-
 import re
 from fnmatch import fnmatchcase
 

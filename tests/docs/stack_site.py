@@ -1,7 +1,5 @@
 """A manager with only Docker, on which the pages about the stack are followed."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

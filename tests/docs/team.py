@@ -1,7 +1,5 @@
 """A team that owns the stack of the page on moving in, and has a company's Vault."""
 
-from __future__ import annotations
-
 import re
 import uuid
 

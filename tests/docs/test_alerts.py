@@ -1,7 +1,5 @@
 """Each alert fires when it should, says what to do, and is in the runbook."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The page for auditors works from its first line to its last, without other knowledge."""
 
-from __future__ import annotations
-
 import json
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """The README's installation outlasts the removal of all that Docker calls unused, under logins."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """The pages' commands run as written, in page order, on the demo's servers."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

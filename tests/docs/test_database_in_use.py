@@ -1,7 +1,5 @@
 """The scripts of the database page and of leaving, on databases that have objects and sessions."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

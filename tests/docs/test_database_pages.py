@@ -1,7 +1,5 @@
 """The pages on static roles and on a pipeline's leases, followed in full with real logins."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A sealed Vault and a removed entry, on the README's installation with the database page."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import closing

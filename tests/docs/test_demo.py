@@ -108,7 +108,8 @@ def test_demo_in_docker_leaves_the_engine_as_it_was(run_directory):
     with closing(PrivateSwarm(run_directory / "laptop", newer)) as engine:
         docker(engine, "swarm", "leave", "--force")
         offline = "ENV PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels"
-        docker(engine, "import", "--change", offline, str(debian_for_the_demo()), "debian:12")
+        base = "python:3.15-slim-bookworm"
+        docker(engine, "import", "--change", offline, str(debian_for_the_demo()), base)
         result = run("make", "demo-in-docker", DOCKER_HOST=engine.host)
         print(result.stdout)
         assert result.returncode == 0, result.stderr

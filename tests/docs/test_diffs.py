@@ -1,7 +1,5 @@
 """The diffs of the how-tos fit the files of the README's installation."""
 
-from __future__ import annotations
-
 import os
 import re
 

@@ -1,7 +1,5 @@
 """Each manual change that the drift page describes is made by a test."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

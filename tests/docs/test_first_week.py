@@ -3,8 +3,6 @@
 Its Vault is a company's: see ``Company``.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

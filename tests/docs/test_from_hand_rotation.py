@@ -1,7 +1,5 @@
 """A swarm that rotates by hand follows the migration page, behind the guard."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """The generated reference matches the code."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """`deploy` refuses what an edit breaks, and not what is held without it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.docs.pages import steps

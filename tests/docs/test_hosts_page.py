@@ -1,7 +1,5 @@
 """The stack on an engine with `userns-remap`, and on the containerd image store."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """The rotation, the failure and the canary of "How it works" happen as the page says."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.docs.pages import instead, script_of, sections, yaml_blocks

@@ -1,7 +1,5 @@
 """Both ways to install, and the launcher's commands that come before the first deploy."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import uuid

@@ -3,8 +3,6 @@
 The commands run as written, except for the names.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

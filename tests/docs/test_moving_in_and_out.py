@@ -1,7 +1,5 @@
 """A Django application follows the database page under requests, and then leaves the bridge."""
 
-from __future__ import annotations
-
 import json
 import re
 import tempfile

@@ -1,7 +1,5 @@
 """A team takes its time over "Move in", so that the bridge could undo each step before the next."""
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -1,7 +1,5 @@
 """The README's commands that no test of the installation runs are ones that the bridge accepts."""
 
-from __future__ import annotations
-
 import re
 import shlex
 

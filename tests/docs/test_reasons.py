@@ -1,7 +1,5 @@
 """The page of reasons has every reason that the code knows, and no other."""
 
-from __future__ import annotations
-
 import re
 
 from bridge.model.reasons import Owner, Reason, State

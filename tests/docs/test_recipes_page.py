@@ -1,7 +1,5 @@
 """The recipes, each on a fresh Vault and with only the rights that its commands grant."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Secrets leave the README's installation: previews, a renamed entry, and the last leased one."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from contextlib import ExitStack

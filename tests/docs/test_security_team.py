@@ -3,8 +3,6 @@
 The bridge runs behind the guard, with the files that `init` writes.
 """
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """The documented life of the stack, from `init` to its removal, with only Docker on the manager."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import tempfile

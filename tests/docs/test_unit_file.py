@@ -1,7 +1,5 @@
 """The systemd unit lets the bridge do what it needs, and little else."""
 
-from __future__ import annotations
-
 import configparser
 import re
 import shutil

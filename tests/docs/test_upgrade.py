@@ -1,7 +1,5 @@
 """A running stack of the previous release is upgraded by the changelog's commands alone."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The manual's installation beside a Vault that is a service, on a network that only tasks join."""
 
-from __future__ import annotations
-
 import json
 import re
 import tempfile

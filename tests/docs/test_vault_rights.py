@@ -1,7 +1,5 @@
 """An installation's commands work on a company's Vault, with the documented rights."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Fixtures: a stand-in host, bare or with a Docker engine of its own."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Iterator

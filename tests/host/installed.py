@@ -1,7 +1,5 @@
 """The system packages that a stand-in host has."""
 
-from __future__ import annotations
-
 from tests.host.stand_in import StandInHost
 from tests.support.requirements import postgres_programs
 

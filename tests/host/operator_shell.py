@@ -1,7 +1,5 @@
 """An operator's shell on a stand-in host, and the check that it leaves nothing behind."""
 
-from __future__ import annotations
-
 import json
 import sys
 from contextlib import suppress

@@ -4,8 +4,6 @@ Its disk is a throw-away overlay of this machine's root, so it has the same pack
 checkout. It has no network. None of this machine's enabled units is enabled there.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The README's commands in a fresh clone, on a host that has only its own Docker engine."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Each target installs only what it uses, and the host gets no service by that."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.host.installed import postgres_packages
@@ -18,10 +16,10 @@ ExecStart={busybox} httpd -f -p 127.0.0.1:9090
 WantedBy=multi-user.target
 """
 
-_PYTHON_3_10 = """\
+_PYTHON_3_14 = """\
 #!/bin/sh
-[ "$1" = -V ] && exec echo Python 3.10.12
-exec /usr/bin/python3 -c "import sys; sys.version_info = (3, 10, 12); $2"
+[ "$1" = -V ] && exec echo Python 3.14.8
+exec /usr/bin/python3 -c "import sys; sys.version_info = (3, 14, 8); $2"
 """
 
 
@@ -50,12 +48,12 @@ def test_nothing_that_is_installed_listens_now_or_after_a_reboot(host: StandInHo
 
 def test_an_old_python_is_refused_before_anything_is_installed(host: StandInHost) -> None:
     host.take_away(["busybox-static"])
-    host.write("/srv/python", _PYTHON_3_10, 0o755)
+    host.write("/srv/python", _PYTHON_3_14, 0o755)
     packages = host.packages()
 
     for target in ("demo", "test", "quick", "image", "docs-site", "test-delivery"):
         output = host.run(f"make {target} PYTHON=/srv/python VENV=/srv/venv", code=2)
-        assert "3.11" in output
+        assert "3.15" in output
         assert "PYTHON=" in output
 
     assert host.packages() == packages

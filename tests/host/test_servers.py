@@ -1,7 +1,5 @@
 """The private servers run on an ordinary host, and leave it as they found it."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -4,8 +4,6 @@
 takes both ways is an untested rule, even if all its lines run.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

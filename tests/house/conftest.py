@@ -1,7 +1,5 @@
 """Prints the code's measures after every run of the house tests, also when they pass."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

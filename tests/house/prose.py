@@ -1,7 +1,5 @@
 """Finds broken links to the documents; ``python -m tests.house.prose`` prints them."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

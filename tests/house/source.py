@@ -1,7 +1,5 @@
 """The bridge's modules, parsed for the checks."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from dataclasses import dataclass

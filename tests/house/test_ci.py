@@ -1,7 +1,5 @@
 """`.ci/run` calls the right targets and reports their failures, and the workflows miss no stage."""
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -22,7 +20,7 @@ echo "output of $1 with $PYTEST_ADDOPTS"
 [ "$CI" = true ] && [ "$1" != "$FAILING" ]
 """
 BEFORE_MODELS = ["test", "chaos"]
-BESIDE_MODELS = ["test-servers", "test-delivery", "test-guard", "test-vault", "test-python"]
+BESIDE_MODELS = ["test-servers", "test-delivery", "test-guard", "test-vault", "types-macos"]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,5 @@
 """No document, message, alert or generated file has a broken link."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.house.prose import complaints, links, named_pages

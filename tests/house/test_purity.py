@@ -1,7 +1,5 @@
 """The core reads no clock and does no I/O. The import rules alone cannot show that."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

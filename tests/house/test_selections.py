@@ -1,7 +1,5 @@
 """A test that is renamed or moved does not leave `make test` or join `make quick` unnoticed."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from fnmatch import fnmatchcase

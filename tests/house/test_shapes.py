@@ -1,7 +1,5 @@
 """Limits the number of positional fields and parameters."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 

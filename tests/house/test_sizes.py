@@ -1,7 +1,5 @@
 """Limits the cyclomatic complexity of every function, without exceptions."""
 
-from __future__ import annotations
-
 import ast
 import json
 import subprocess

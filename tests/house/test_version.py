@@ -1,7 +1,5 @@
 """The version has one source, ``bridge.__version__``, and everything that names it follows."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """A service whose tasks exit with 0."""
 
-from __future__ import annotations
-
 import json
 
 

@@ -1,7 +1,5 @@
 """A stack of jobs and servers, under the rollout rules that `init` writes."""
 
-from __future__ import annotations
-
 import re
 import signal
 import subprocess

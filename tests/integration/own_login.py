@@ -1,7 +1,5 @@
 """What `check` and the metrics say about the bridge's own login."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from http.client import HTTPConnection
 from typing import Any

@@ -1,7 +1,5 @@
 """A real PKI engine, and a service that gets its certificates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The value on which the test application fails."""
 
-from __future__ import annotations
-
 from tests.support.swarm import SLEEP
 
 ILL = "it took poison"

@@ -1,7 +1,5 @@
 """The writer of the status on a real Vault, with a made-up swarm."""
 
-from __future__ import annotations
-
 import uuid
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Hand-made Docker secrets are adopted: nothing rolls, and they can be rollback targets."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

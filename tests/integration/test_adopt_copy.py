@@ -3,8 +3,6 @@
 ``Lab`` searches all output for the values and the token.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import tarfile

@@ -1,7 +1,5 @@
 """A user who has only Vault runs the commands that `list` advises, and each of them helps."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 

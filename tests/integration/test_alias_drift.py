@@ -1,7 +1,5 @@
 """Changes by hand to an alias, and to the services that name it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """An alias gives a new service the newest proven value, whatever the source."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 

@@ -1,7 +1,5 @@
 """`leased`: credentials of any engine, with exactly the printed policy."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

@@ -4,8 +4,6 @@ A proxy imitates such an engine: it reports its versions, refuses other versions
 messages, and forwards the rest at the local engine's version.
 """
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """An installation at rest: its requests, the guard's log, and commands between two polls."""
 
-from __future__ import annotations
-
 import re
 import signal
 import time

@@ -1,7 +1,5 @@
 """A rollout whose tasks never start blames no version: it is held, reported and retried."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Under nginx, a certificate and its key in two secrets are renewed without a failed request."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import ssl

@@ -1,7 +1,5 @@
 """`pki`: certificates of a real engine, with exactly the printed policy."""
 
-from __future__ import annotations
-
 from cryptography import x509
 
 from tests.integration.pki_engine import (

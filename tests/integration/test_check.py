@@ -1,7 +1,5 @@
 """``check`` names errors and their remedies; ``policy`` grants exactly enough."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

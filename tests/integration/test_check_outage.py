@@ -1,7 +1,5 @@
 """``check`` states how long Vault or the bridge may be away, whichever setting limits that."""
 
-from __future__ import annotations
-
 from tests.backends.kinds import certificates
 from tests.support.authority import Authority
 

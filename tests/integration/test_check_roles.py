@@ -1,7 +1,5 @@
 """``check``'s findings on a database role match the behaviour of Vault and PostgreSQL."""
 
-from __future__ import annotations
-
 import psycopg
 import pytest
 

@@ -1,7 +1,5 @@
 """``check`` examines every service that is rolled, and its advice endangers no data."""
 
-from __future__ import annotations
-
 STOP_FIRST = {"Order": "stop-first"}
 SECOND = 10**9
 NOWHERE = {"Constraints": ["node.labels.none==1"]}

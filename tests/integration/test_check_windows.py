@@ -1,7 +1,5 @@
 """``check`` warns of windows for which a credential cannot wait."""
 
-from __future__ import annotations
-
 import re
 
 WEEKLY = {"windows": [{"allow": "Sat 02:00-04:00"}]}

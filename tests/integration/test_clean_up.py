@@ -1,7 +1,5 @@
 """Removing the Docker secrets and configs that Docker calls unused does no harm."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from docker.errors import APIError

@@ -1,7 +1,5 @@
 """Short leases stay valid while the wall clock of the whole process is stepped."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

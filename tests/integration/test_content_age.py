@@ -1,7 +1,5 @@
 """Age belongs to the content: a version with a value that is not new is no rotation."""
 
-from __future__ import annotations
-
 import csv
 
 import pytest

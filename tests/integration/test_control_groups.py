@@ -1,7 +1,5 @@
 """A request that a control group holds is a refusal, and opens one request for approval."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """I10: ``kill -9`` at any mutating request, then a restart, has the same result as no crash."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

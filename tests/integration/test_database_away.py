@@ -1,7 +1,5 @@
 """A rotation that meets a database outage ends without an operator."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.as_a_user import tasks_in_state, use_defaults, wait

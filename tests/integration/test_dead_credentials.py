@@ -1,7 +1,5 @@
 """A credential that no longer works is replaced, and one that nothing uses ends."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

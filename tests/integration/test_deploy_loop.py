@@ -1,7 +1,5 @@
 """Constant deploys of an unchanged stack that names aliases undo no rotation."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import time

@@ -3,8 +3,6 @@
 The mark ``drift`` lists the first cells of the page's rows that a test covers.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

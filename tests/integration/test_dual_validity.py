@@ -3,8 +3,6 @@
 ``test_leases.py`` shows that the bridge's rotations cause none.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.bench.dual_validity import REPLICAS, by_script

@@ -1,7 +1,5 @@
 """Each read of a value is a line in Vault's audit log, so an earlier version is read once."""
 
-from __future__ import annotations
-
 import pytest
 
 pytestmark = pytest.mark.delivery

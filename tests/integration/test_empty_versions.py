@@ -1,7 +1,5 @@
 """A version without any field, as Terraform writes it, reaches no service."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.lab import Lab

@@ -1,7 +1,5 @@
 """Ended tasks that mislead: health stops with exit code 0, forgotten tasks, rewritten times."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 

@@ -3,8 +3,6 @@
 Each call is needed: without it something fails, and the message names the missing right.
 """
 
-from __future__ import annotations
-
 import re
 import tempfile
 from collections.abc import Callable, Collection, Iterator

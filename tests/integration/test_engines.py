@@ -1,7 +1,5 @@
 """An engine that is too old, and one that is replaced while the bridge runs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The swarm's events wake the bridge without a wait for the next poll."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

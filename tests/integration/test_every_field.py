@@ -1,7 +1,5 @@
 """Files that come and go with the fields of a path, through the guard."""
 
-from __future__ import annotations
-
 from tests.support.lab import Lab
 
 

@@ -1,7 +1,5 @@
 """The evidence on real servers: complete after rotations, with all tampering detected."""
 
-from __future__ import annotations
-
 import base64
 import json
 import signal

@@ -1,7 +1,5 @@
 """The evidence after a clean-up of Docker configs, and after a restore of the swarm."""
 
-from __future__ import annotations
-
 import json
 import signal
 from contextlib import closing

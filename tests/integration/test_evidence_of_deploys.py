@@ -1,7 +1,5 @@
 """The auditor's page for a credential that a deploy, not a rollout, has given to a service."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A rotation does not resume a release that Swarm has paused, and each advised step works."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

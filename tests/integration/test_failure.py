@@ -1,7 +1,5 @@
 """A failed rollout is detected, reported, rolled back, and not retried by itself (I11)."""
 
-from __future__ import annotations
-
 import itertools
 import signal
 import time

@@ -1,7 +1,5 @@
 """A failure counts for every service and after its task is dropped; a doubt ends with its cause."""
 
-from __future__ import annotations
-
 import json
 import time
 

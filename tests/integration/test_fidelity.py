@@ -1,7 +1,5 @@
 """I3: a rollout changes only the ids and names of the moved references in a spec."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The file in the container: its name, owner and mode stay, and its content changes."""
 
-from __future__ import annotations
-
 import json
 import signal
 

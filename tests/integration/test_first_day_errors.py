@@ -3,8 +3,6 @@
 The messages form a table, so that they can be reviewed together.
 """
 
-from __future__ import annotations
-
 import ssl
 import threading
 from collections.abc import Callable

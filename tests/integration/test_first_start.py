@@ -1,7 +1,5 @@
 """The first start: `init` creates what a bridge needs, and the bridge awaits what is missing."""
 
-from __future__ import annotations
-
 import stat
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Where the server lists folders, one request reads a whole folder and finds a rotation."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Every format as a container reads it; unrepresentable content is refused only once."""
 
-from __future__ import annotations
-
 import base64
 import io
 import json

@@ -1,7 +1,5 @@
 """The guard before a real engine: what a bridge needs passes, and each rule refuses the rest."""
 
-from __future__ import annotations
-
 import base64
 import json
 import signal

@@ -1,7 +1,5 @@
 """`adopt` behind the guard: a name that it refuses is refused at once, and holds no rotation."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

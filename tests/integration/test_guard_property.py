@@ -5,8 +5,6 @@ only the engine's objects and the tables below, and none of the guard's code.
 ``BRIDGE_MODEL_SEED`` selects other requests.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 import os

@@ -1,7 +1,5 @@
 """The quota of the trees holds, although the guard does not count for each new secret."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.swarm.engine_rights import guard_rule_in

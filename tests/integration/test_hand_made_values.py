@@ -1,7 +1,5 @@
 """A bridge that runs before `adopt` meets hand-made names, and the newline of `echo`."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.integration.vault_status import enable, wait

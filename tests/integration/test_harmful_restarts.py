@@ -1,7 +1,5 @@
 """Real PostgreSQL and Vault servers as services: a rotation holds them, behind the guard."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

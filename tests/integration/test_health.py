@@ -1,7 +1,5 @@
 """``vault-bridge health`` queries the running bridge, whatever the servers do."""
 
-from __future__ import annotations
-
 import signal
 
 from tests.support.lab import Lab

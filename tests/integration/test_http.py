@@ -1,7 +1,5 @@
 """Over HTTP a bridge shows what the commands show, and is ready only while rotations work."""
 
-from __future__ import annotations
-
 import re
 import signal
 

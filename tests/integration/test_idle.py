@@ -1,7 +1,5 @@
 """I5: when nothing changed, nothing happens, and Vault gets as few requests as possible."""
 
-from __future__ import annotations
-
 import re
 
 from tests.support.lab import Lab

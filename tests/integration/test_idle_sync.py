@@ -1,7 +1,5 @@
 """An idle ``sync`` waits for Vault's last answer, and then decides once."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import closing

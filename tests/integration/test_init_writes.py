@@ -1,7 +1,5 @@
 """`init --apply` and the printed script: where the token goes, and what they call written."""
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Services whose tasks exit by design: migrations, and services that a scheduler scales up."""
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -1,7 +1,5 @@
 """Dual validity of leased credentials that a pipeline writes into KV."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -3,8 +3,6 @@
 Two instances on one swarm ignore each other's secrets.
 """
 
-from __future__ import annotations
-
 import re
 import signal
 import threading

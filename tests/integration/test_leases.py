@@ -1,7 +1,5 @@
 """Dual validity: the old and the new credential are valid together while services roll."""
 
-from __future__ import annotations
-
 import itertools
 import signal
 import time

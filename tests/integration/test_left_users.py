@@ -1,7 +1,5 @@
 """No database user stays behind unreported, and no output promises a time that is not known."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,7 +1,5 @@
 """`list` on a real Vault, with the printed policies and made-up swarms."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

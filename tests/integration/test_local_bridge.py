@@ -1,7 +1,5 @@
 """With a bridge running locally, commands need no login or Vault read of their own."""
 
-from __future__ import annotations
-
 from tests.support.lab import Lab
 from tests.support.processes import eventually
 

@@ -1,7 +1,5 @@
 """The failures of a service whose credential is dead blame no other secret."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.processes import eventually

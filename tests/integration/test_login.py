@@ -1,7 +1,5 @@
 """Logins: credential files are reread when they change, and nothing ambient is used."""
 
-from __future__ import annotations
-
 import codecs
 import signal
 from pathlib import Path

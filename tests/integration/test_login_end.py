@@ -1,7 +1,5 @@
 """The end of a certificate, JWT, secret id or token is announced, and named once it has come."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 

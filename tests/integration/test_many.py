@@ -1,7 +1,5 @@
 """Many paths and services: one rotation among them, and a stop at any moment."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable

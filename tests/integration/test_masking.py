@@ -1,7 +1,5 @@
 """No output contains a value, although the engine and the database quote it (I6)."""
 
-from __future__ import annotations
-
 import json
 import uuid
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A stack moves in from `file:` secrets, is removed, and comes back on a bad value."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

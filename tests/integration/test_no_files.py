@@ -1,7 +1,5 @@
 """The bridge writes no file, so a read-only or full disk does not affect it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.lab import Lab

@@ -1,7 +1,5 @@
 """Services that no node takes, and tasks that run on while their node is cut off."""
 
-from __future__ import annotations
-
 import json
 from contextlib import ExitStack, closing
 

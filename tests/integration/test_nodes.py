@@ -1,7 +1,5 @@
 """Machines that die in the middle of a roll: a leader, a quorum, a worker."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """The report and the status say what the bridge has not seen."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Operators' requests, which need only Docker, and how the bridge carries them out."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.lab import Lab

@@ -1,7 +1,5 @@
 """Some ordinary days on a real engine, with the default timings of Swarm and of the bridge."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """I9: a Vault failure causes no unwanted rollout, and the bridge resumes by itself."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`wait` and `--wait` answer for their own secret, whatever else is going on (I8)."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.publish.vault_status.writer import MAX_OUTDATED

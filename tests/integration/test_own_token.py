@@ -1,7 +1,5 @@
 """The end of the token in a file is announced, and a token that Vault refuses is explained."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing, suppress
 from itertools import count

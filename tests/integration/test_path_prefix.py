@@ -1,7 +1,5 @@
 """Vault behind a reverse proxy, at an address with a path prefix."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A reviewed plan is carried out unchanged, or refused with the differences."""
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The trigger, a rate limit quota, and local commands while a bridge polls rarely."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """The test support itself: a login load's records and the list of users are accurate."""
 
-from __future__ import annotations
-
 import json
 
 import psycopg

@@ -1,7 +1,5 @@
 """An unusable credential costs no task: the bridge tries it before any service gets it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

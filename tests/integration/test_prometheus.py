@@ -1,7 +1,5 @@
 """A real Prometheus scrapes a real bridge: alerts fire and resolve, and no panel is empty."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Callable, Iterator

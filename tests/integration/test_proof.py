@@ -1,7 +1,5 @@
 """A former value stays valid until its successor has shown that it works."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.errors import Exit

@@ -1,7 +1,5 @@
 """The reason for I1: Swarm's own rollback needs secrets that a careless prune removes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from unittest.mock import patch

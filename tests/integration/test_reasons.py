@@ -1,7 +1,5 @@
 """A bad secret holds up only itself and has a reason (I8); a deletion removes nothing (I9)."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.lab import Lab

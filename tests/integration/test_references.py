@@ -1,7 +1,5 @@
 """I3: a service's reference is identified by its Docker secret and its target together."""
 
-from __future__ import annotations
-
 import base64
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """`render` on a machine that has only access to the engine."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """A spec that cannot run gets the last good version, while the newest one stays held."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

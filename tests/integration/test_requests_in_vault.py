@@ -1,7 +1,5 @@
 """A user who has only Vault and the printed policies steers a bridge with the manual's commands."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Vault is restored from a snapshot, or former versions are destroyed."""
 
-from __future__ import annotations
-
 from tests.support.lab import Lab
 from tests.support.processes import eventually
 

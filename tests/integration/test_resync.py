@@ -1,7 +1,5 @@
 """`resync` recreates the current version when the configuration changes its content."""
 
-from __future__ import annotations
-
 import json
 
 from tests.support.lab import Lab

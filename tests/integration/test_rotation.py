@@ -1,7 +1,5 @@
 """The main job on real servers: rotate in Vault, and the service rolls to ``name_vN``."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.lab import Lab

@@ -1,7 +1,5 @@
 """Services that request secrets by label, deployed as a real stack."""
 
-from __future__ import annotations
-
 import subprocess
 
 from tests.support.lab import Lab

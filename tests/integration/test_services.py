@@ -1,7 +1,5 @@
 """Every kind of service, including those that somebody else is changing."""
 
-from __future__ import annotations
-
 import subprocess
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A service that is down is never exit 0, and the pager's incident is closed once it is up."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.processes import eventually

@@ -1,7 +1,5 @@
 """A version with several files: one verdict, one update, and never files of two versions."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Engines behind ``ssh://``: everything works there, nothing hangs, and every failure is named."""
 
-from __future__ import annotations
-
 import itertools
 import socket
 import threading

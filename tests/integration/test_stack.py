@@ -1,7 +1,5 @@
 """The bridge as a swarm service: the documented stack, with the rights that it has."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """With ``docker stack deploy``, services finish on the newest version and roll only once."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path

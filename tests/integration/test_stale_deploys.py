@@ -1,7 +1,5 @@
 """A real `docker stack deploy` of a file that names a retired version is reported."""
 
-from __future__ import annotations
-
 import json
 import signal
 

@@ -1,7 +1,5 @@
 """Dual validity with two static roles, which are taken in turn."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Callable

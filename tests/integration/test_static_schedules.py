@@ -1,7 +1,5 @@
 """Static pairs with a ``rotation_schedule``, which only HashiCorp Vault has."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """`status` is a separate process: it shows the bridge's errors, and reads Vault if needed."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The writer of the status and the reader of `wait` on a real Vault, with made-up swarms."""
 
-from __future__ import annotations
-
 import json
 import time
 from contextlib import closing

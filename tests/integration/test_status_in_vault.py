@@ -1,7 +1,5 @@
 """A user who has only Vault follows rotations. Bridges and `wait` have the printed policies."""
 
-from __future__ import annotations
-
 import json
 import threading
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A user who has only Vault follows each step that `wait` and `list` print."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import closing

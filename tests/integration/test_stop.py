@@ -3,8 +3,6 @@
 The timeouts are far below what the servers would take, and far above what a stop needs.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Iterator

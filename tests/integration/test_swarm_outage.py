@@ -1,7 +1,5 @@
 """Leases do not depend on the swarm: logins go on while it is away for longer than a TTL."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from contextlib import ExitStack

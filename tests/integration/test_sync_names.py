@@ -1,7 +1,5 @@
 """`sync NAME...` for one of several teams that share a bridge."""
 
-from __future__ import annotations
-
 
 def sync(lab, *names, code=0):
     return lab.run("sync", *map(lab.name, names), "--timeout", "90s", code=code)

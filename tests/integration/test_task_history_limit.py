@@ -1,7 +1,5 @@
 """Swarm keeps `max_attempts` + 1 tasks of a slot, whatever its history limit."""
 
-from __future__ import annotations
-
 import pytest
 
 

@@ -1,7 +1,5 @@
 """The folder of "Add a secret": its names never mislead, and `wait` hears every swarm."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.integration.vault_status import enable, wait

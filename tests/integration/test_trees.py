@@ -1,7 +1,5 @@
 """Secrets of a tree: found by listing, mirrored once a service needs them, kept if deleted."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from contextlib import closing

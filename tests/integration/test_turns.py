@@ -1,7 +1,5 @@
 """Services that are rolled one after the other."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.text.times import parse_seconds

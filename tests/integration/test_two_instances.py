@@ -1,7 +1,5 @@
 """Two instances share one Vault: setting up the second leaves the rights of the first alone."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """``rollout.on_unchanged: skip``: a service whose files are the same keeps its tasks."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A service without a ``kind``, health check or port."""
 
-from __future__ import annotations
-
 import json
 import time
 from functools import partial

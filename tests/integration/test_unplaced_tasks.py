@@ -1,7 +1,5 @@
 """Tasks that Swarm does not place or replace say nothing about a value."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from contextlib import closing

@@ -1,7 +1,5 @@
 """`wait` says that a former value may be revoked only if something has tested the new one."""
 
-from __future__ import annotations
-
 import json
 
 from tests.integration.vault_status import first, wait

@@ -1,7 +1,5 @@
 """The lease of an answer that cannot be used is revoked, or reported as left behind."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """The variables of `bao` lead each command into the same namespace."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """`wait` names what may be revoked although no service is left."""
 
-from __future__ import annotations
-
 import json
 
 from tests.integration.vault_status import enable, stored, wait

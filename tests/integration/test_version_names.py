@@ -1,7 +1,5 @@
 """A team that moves in on `key_v3` sees its own names; `wait` and `list` count as Vault does."""
 
-from __future__ import annotations
-
 import json
 import re
 

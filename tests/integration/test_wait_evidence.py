@@ -1,7 +1,5 @@
 """I16 on real servers: `wait` exits 0 on fresh evidence, or names what it waits for."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

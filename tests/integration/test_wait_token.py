@@ -1,7 +1,5 @@
 """`wait` with a pipeline's token, which is shorter than the rotation."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """While some paths fail, the others are polled within ``max_rps`` and leases are renewed."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

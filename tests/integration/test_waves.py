@@ -1,7 +1,5 @@
 """A version goes to the canary first, and to the others once it is good there."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """The manual's table of services, under the rollout rules that `init` writes."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.errors import Exit

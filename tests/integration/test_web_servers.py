@@ -3,8 +3,6 @@
 The bad value passes the first probe, so Swarm calls its update completed.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """After moving in, stack files decide who has a secret, or `status` says that a list does."""
 
-from __future__ import annotations
-
 from uuid import uuid4
 
 import pytest

@@ -1,7 +1,5 @@
 """I15 on real servers: a deleted, destroyed, retired or failed value reaches no further task."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.integration.vault_status import PICKY, enable, first, stored, wait

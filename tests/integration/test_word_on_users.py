@@ -1,7 +1,5 @@
 """What the bridge says of a database user is true: each test follows the output, then logs in."""
 
-from __future__ import annotations
-
 import json
 import re
 

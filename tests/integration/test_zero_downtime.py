@@ -1,7 +1,5 @@
 """No request fails during a rotation, and the control proves that the client sees failures."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.bench.zero_downtime import CONTROL, READY, measure

@@ -1,7 +1,5 @@
 """Enabling, reading and waiting for the status in a real Vault."""
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -1,7 +1,5 @@
 """A team that has only Vault, and follows the advice that it finds there."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Commands of a user who has only Vault."""
 
-from __future__ import annotations
-
 import json
 
 from tests.docs.pages import bash, tools

@@ -1,7 +1,5 @@
 """Rollout windows, relative to the present time."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 

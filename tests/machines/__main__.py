@@ -1,7 +1,5 @@
 """Rotates secrets on two emulated machines, pulls their plugs, and judges from outside."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Builds what a machine boots: Debian's kernel, and a disk with this host's Docker and Python."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

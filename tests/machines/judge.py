@@ -13,8 +13,6 @@ These are the violations:
   one is ``unused``, and both machines answer ten times in a row with the new one.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Container, Iterator, Mapping
 from itertools import pairwise

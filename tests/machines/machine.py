@@ -1,7 +1,5 @@
 """An emulated machine with a Docker engine, whose plug can be pulled."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

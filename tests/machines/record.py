@@ -1,7 +1,5 @@
 """The observations of a run. Times are seconds since the epoch, by the host's clock."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Literal
 

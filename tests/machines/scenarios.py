@@ -1,7 +1,5 @@
 """The scenarios. Each begins and ends with a service at rest, so any selection of them can run."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ A task goes on answering for 5 s after SIGTERM. Each machine flushes its disk ev
 cut loses little. An idle task on one machine makes the scheduler choose the one that will be cut.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

@@ -10,8 +10,6 @@ with 255, which is also the code that the engine reports for a container lost in
 | ``/health`` | empty |
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The judgements of ``make test-machines``, without machines."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.machines import judge

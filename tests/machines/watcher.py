@@ -1,7 +1,5 @@
 """Fills the record with requests through the mesh, the engine's state and the bridge's claims."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -1,7 +1,5 @@
 """The models with an operator who takes the advice of ``status`` after most steps."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.harness.runs import in_batches, run, run_batch

@@ -1,7 +1,5 @@
 """I16 in typical scenarios. The models check each claim when it is made."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.report.vault_status.documents import SECRETS

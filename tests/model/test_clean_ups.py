@@ -1,7 +1,5 @@
 """The models with aliases, in which an operator removes all that Docker calls unused."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.harness.runs import in_batches, run, run_batch

@@ -3,8 +3,6 @@
 Only the leader makes irreversible Vault writes, and directly after its fence.
 """
 
-from __future__ import annotations
-
 import io
 
 import pytest

@@ -1,7 +1,5 @@
 """Whatever befalls a credential, its service keeps a working one, or the alarm comes in time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import product
 from typing import cast

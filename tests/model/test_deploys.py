@@ -1,7 +1,5 @@
 """The models with aliases, and an unchanged stack that is deployed between all other steps."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.harness.runs import in_batches, run, run_batch

@@ -1,7 +1,5 @@
 """Workers that exit with 0 by design, and a swarm that keeps no task history."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -3,8 +3,6 @@
 The checks use the bytes and labels of the Docker secrets, not the bridge's view of them.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.harness.runs import in_batches, run, run_batch

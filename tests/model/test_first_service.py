@@ -1,7 +1,5 @@
 """The models with ``start_with_one``, and more places than one."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

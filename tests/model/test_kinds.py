@@ -1,7 +1,5 @@
 """Jobs, timers and workers: every rotation ends, and none disturbs them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

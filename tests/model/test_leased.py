@@ -4,8 +4,6 @@ The bridge revokes no credential that is in use, and leaves none valid that the 
 record. Once the faults stop, each secret has one database user, which all its services use.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.advice.sentences import format_steps

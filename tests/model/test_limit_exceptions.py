@@ -1,7 +1,5 @@
 """Scripts in which I7 lets an update exceed ``max_in_flight``, and its judge must know that."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.harness.bench import is_being_updated

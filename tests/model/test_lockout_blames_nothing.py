@@ -1,7 +1,5 @@
 """While a service has a dead credential, its failures blame no other secret (I17)."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.stored.secret_version import SecretVersion

@@ -1,7 +1,5 @@
 """I17: the database loses a user without Vault's knowledge, and only crashes show it."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.configuration.desired import (

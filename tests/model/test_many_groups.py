@@ -4,8 +4,6 @@
 this model checks what the bridge writes, and not what it reports.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 from typing import ClassVar

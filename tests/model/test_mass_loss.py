@@ -1,7 +1,5 @@
 """I17: six secrets lose their leases, and tasks exit unless all their credentials work."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.configuration.desired import (

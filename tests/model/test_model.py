@@ -4,8 +4,6 @@ The real ``Reconciler`` runs its cycles; the servers are fakes. The invariants m
 step, and once the faults stop, every service must come to rest on the current version.
 """
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

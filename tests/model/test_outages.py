@@ -1,7 +1,5 @@
 """Rotations that meet a database outage, judged by the fakes' tasks alone (I11, I17)."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.report.vault_status.verdict import WaitResult

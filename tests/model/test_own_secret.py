@@ -1,7 +1,5 @@
 """``wait`` and ``--wait`` answer for their own secret, at any pace of the bridge (I8, I16)."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.cli.wait.follow import closing_lines

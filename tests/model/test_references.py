@@ -1,7 +1,5 @@
 """For any references of a service, a roll changes only the configured ones (I2, I3)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from hypothesis import given, settings

@@ -1,7 +1,5 @@
 """I17: repeated losses slow the bridge down, and never leave a service locked out."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.reasons import Reason, State

@@ -1,7 +1,5 @@
 """The model of KV secrets with requests through Vault: each takes effect once, and in order."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Leases in use outlive an outage of the swarm; see the step ``the_swarm_is_away``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """I7 in memory: a service keeps its place while its tasks fail, even if Swarm ignores that."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.models.kv_model import Model

@@ -1,7 +1,5 @@
 """Two secrets of one service rotate close together, in memory: the good one is never blamed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

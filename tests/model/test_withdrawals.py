@@ -1,7 +1,5 @@
 """I15 in typical scenarios. The models check each update as it is sent."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.models.files_model import Files

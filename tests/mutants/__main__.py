@@ -3,8 +3,6 @@
 It works on a temporary copy. A seed gives the same changes until the rules are edited.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import json

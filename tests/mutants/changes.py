@@ -1,7 +1,5 @@
 """Lists the small changes that a module's functions allow, and plants some behind switches."""
 
-from __future__ import annotations
-
 import ast
 from copy import copy, deepcopy
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ which tests a change would alter a value. Each change then gets a fork, which ru
 the cheapest first, until one fails.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import time

@@ -1,7 +1,5 @@
 """Fixtures: one browser for all page tests, and a server that shows a fixed bridge state."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """The status page in a real Chromium: accessible, quick, and stable during refreshes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

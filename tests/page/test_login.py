@@ -1,7 +1,5 @@
 """A browser asks for the token, and gets the page with it."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A small HTTP server with scripted replies, which records its requests."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

@@ -12,8 +12,6 @@ It speaks to libpq itself: many of these are started, and psycopg takes five tim
 as all the rest.
 """
 
-from __future__ import annotations
-
 import ctypes
 import ctypes.util
 import json

@@ -1,7 +1,5 @@
 """A user's steps in a lab: services with Docker's own defaults, and `wait`."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A Vault whose audit log counts the requests that it gets."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A test's own PKI engine, and the checks of a client that trusts it."""
 
-from __future__ import annotations
-
 import ssl
 from contextlib import suppress
 from datetime import UTC, datetime

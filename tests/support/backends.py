@@ -3,8 +3,6 @@
 They run as our user: changing the user would clear the signal that kills them with us.
 """
 
-from __future__ import annotations
-
 import shutil
 import socket
 import subprocess

@@ -4,8 +4,6 @@ The tasks run this machine's Python, which they see read-only. The engine must s
 as we.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Any

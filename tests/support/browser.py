@@ -1,7 +1,5 @@
 """The chromium of this machine, for the tests of the status page."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

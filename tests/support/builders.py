@@ -1,10 +1,8 @@
 """Small worlds for tests of the pure core: a secret ``db`` at one path, and its services."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from bridge.decide.cycle import decide
 from bridge.decide.next_cycle.remember import next_memory
@@ -39,8 +37,6 @@ from bridge.report.status.messages import message_and_step_lines
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.support.rollout_rules import serial_rollout
-
-_A = TypeVar("_A")
 
 NOW = 1_800_000_000.0
 PATH = KvPath("", "secret", "apps/db")
@@ -298,7 +294,7 @@ def shown(plan: Plan) -> str:
     return "\n".join(message_and_step_lines(*plan.conditions, holds=plan.holds))
 
 
-def actions_of(plan: Plan, kind: type[_A]) -> list[_A]:
+def actions_of[A](plan: Plan, kind: type[A]) -> list[A]:
     """Return a plan's actions of one kind."""
     return [action for chain in plan.chains for action in chain if isinstance(action, kind)]
 

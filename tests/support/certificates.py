@@ -1,7 +1,5 @@
 """Keys and certificates for tests, made by openssl."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Minimal clients for each backend's protocol: enough to log in and run one query."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from abc import ABC, abstractmethod

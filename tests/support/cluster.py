@@ -1,7 +1,5 @@
 """Three nodes of Vault on raft storage behind one address, any of which may go away."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import socket

@@ -1,7 +1,5 @@
 """Vault as a company runs it: no root token, a mount for each team, and narrow policies."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """A test's own PostgreSQL database, with a Vault database engine that creates its users."""
 
-from __future__ import annotations
-
 import uuid
 from string import Template
 from typing import Any

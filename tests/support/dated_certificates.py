@@ -1,7 +1,5 @@
 """Client certificates with any dates, which `openssl x509` cannot set."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

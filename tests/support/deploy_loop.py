@@ -1,7 +1,5 @@
 """Deploys an unchanged stack file repeatedly, as SwarmCD or a pipeline does."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 import time

@@ -4,8 +4,6 @@ The Debian mirror is the one that apt is configured with. The host's runc serves
 packages of it need a newer libc.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A private swarm whose engine can be restarted, or exchanged for another one, on the same data."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal
@@ -69,7 +67,7 @@ class ExchangeableSwarm(PrivateSwarm):
             self.connect()
             info = self.call("GET", "/info")
             self.call("GET", "/services")
-        except (docker.errors.DockerException, requests.exceptions.RequestException):
+        except docker.errors.DockerException, requests.exceptions.RequestException:
             return False
         return bool(info["Swarm"]["ControlAvailable"])
 

@@ -6,8 +6,6 @@ interpreter does. The server forks and waits with a single thread, and the kerne
 bridge when the test process exits.
 """
 
-from __future__ import annotations
-
 import array
 import atexit
 import ctypes
@@ -194,7 +192,7 @@ class ForkCommand:
                 arguments, environ, folder = json.loads(request)
                 try:
                     bridge = self._server.fork(arguments, environ, *files, folder=folder)
-                except (OSError, RuntimeError):  # where the code cannot be imported, for instance
+                except OSError, RuntimeError:  # where the code cannot be imported, for instance
                     call.close()
                     continue
                 finally:

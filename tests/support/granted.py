@@ -1,7 +1,5 @@
 """Gives a lab's bridge exactly the policies that it prints."""
 
-from __future__ import annotations
-
 from tests.support.lab import Json, Lab
 
 

@@ -1,7 +1,5 @@
 """A guard before a test's engine, and a client that may send it anything."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import signal

@@ -1,7 +1,5 @@
 """A swarm with one of everything that the guard must tell apart, for requests of any kind."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

@@ -4,8 +4,6 @@ The load runs in this process, so that it needs no client in the image and suits
 reads a task's files once, as applications do, and uses them until the task's process has ended.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator, Mapping

@@ -3,8 +3,6 @@
 Slow results are kept in the user's cache, and rebuilt when their inputs change.
 """
 
-from __future__ import annotations
-
 import compileall
 import hashlib
 import os
@@ -12,6 +10,7 @@ import re
 import shutil
 import subprocess
 import sys
+import sysconfig
 import tarfile
 import tempfile
 from collections.abc import Callable
@@ -25,6 +24,8 @@ from tests.support.requirements import DEBOOTSTRAP, HAPROXY, static_busybox
 from tests.support.swarm import Engine, PrivateSwarm
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vault-swarm-bridge"
+
+INTERPRETER = Path(sys.executable).resolve()
 
 _RUN = ROOT / "requirements/run.txt"
 _COLLECT = ROOT / "image/collect.py"
@@ -166,7 +167,7 @@ def debian_for_the_demo() -> Path:
             apt = ("/usr/sbin/chroot", str(tree), "apt-get", "--yes", "--no-install-recommends")
             packages = ("make", "docker.io", "iproute2", "iptables", "busybox-static", "postgresql")
             _run(*apt, "update")
-            _run(*apt, "install", "--download-only", "python3-venv", "ca-certificates", *packages)
+            _run(*apt, "install", "--download-only", *packages)
             download = ("download", "--no-deps", "-r", str(locked), "--dest", f"{tree}/wheels")
             _run(sys.executable, "-m", "pip", *download)
             _pack(tree, target)
@@ -184,12 +185,23 @@ def _bootstrap_debian(target: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         tree = Path(folder, "tree")
         site = sites.splitlines()[0]
-        packages = "--include=python3,python3-venv,ca-certificates"
+        packages = "--include=ca-certificates"
         _run(DEBOOTSTRAP, "--variant=minbase", packages, release[1], str(tree), site)
         left_out = ("var/cache/apt/archives", "var/lib/apt/lists", "usr/share/doc", "proc", "sys")
         for path in left_out:
             shutil.rmtree(tree / path, ignore_errors=True)
+        _add_python(Tree(tree))
         _pack(tree, target)
+
+
+def _add_python(tree: Tree) -> None:
+    """Add the tests' own interpreter, since Debian's may be too old for the bridge."""
+    tree.add(INTERPRETER)
+    library = Path(sysconfig.get_path("stdlib")).resolve()
+    tree.add_folder(library, library)
+    for module in ("venv", "ensurepip"):  # which an image of the bridge leaves out
+        shutil.copytree(library / module, tree.at(library / module))
+    tree.at(Path("/usr/local/bin/python3")).symlink_to(INTERPRETER)
 
 
 def _cached(name: str, suffix: str, make: Callable[[Path], None], *sources: Path) -> Path:

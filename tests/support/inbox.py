@@ -1,7 +1,5 @@
 """Receivers of notifications in the test: over HTTP, by mail, and one that never answers."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

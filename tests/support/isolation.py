@@ -4,8 +4,6 @@ The host may run systemd, a Docker engine, Vault or PostgreSQL, and its user's s
 those of production. Nothing here reads their files, sockets or variables, or changes their cgroups.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import uuid

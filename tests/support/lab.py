@@ -1,7 +1,5 @@
 """A test's own part of the servers: a KV mount, a prefix for names, and bridges to run there."""
 
-from __future__ import annotations
-
 import copy
 import io
 import itertools

@@ -1,7 +1,5 @@
 """A leased secret in a lab, with exactly the rights that ``vault-bridge policy`` prints."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

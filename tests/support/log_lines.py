@@ -1,7 +1,5 @@
 """Validates the bridge's log lines against their published JSON Schema."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from functools import cache

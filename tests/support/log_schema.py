@@ -1,7 +1,5 @@
 """The JSON Schema of a log line, which ``make docs`` writes and the tests apply to every line."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.model.reasons import Reason, State

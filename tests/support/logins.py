@@ -4,8 +4,6 @@ The tasks run ``application.py`` with this machine's Python, which they see read
 must see the same files as we.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from dataclasses import dataclass

@@ -4,22 +4,17 @@ systemd is the first process of its own namespaces, in a cgroup of its own. What
 a tmpfs. It shares this machine's network, so that units reach the servers of the tests.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
-import sys
 from collections.abc import Mapping
 from pathlib import Path
 
 from image.collect import HOME
-from tests.support.images import pack_bridge
+from tests.support.images import INTERPRETER, pack_bridge
 from tests.support.isolation import PATH, Cgroup
 from tests.support.processes import Server
 
 _SYSTEMD = Path("/lib/systemd/systemd")
-_PYTHON = Path("/usr/bin/python3")
-"""The interpreter of units: they see no home directory, where another one may be."""
 
 MOUNT_SYSTEM = """\
 mount -t proc proc proc
@@ -84,10 +79,9 @@ def why_machine_cannot_run() -> str:
     """Return why such a machine cannot run here; empty if it can."""
     if os.geteuid() != 0 or not _SYSTEMD.exists():
         return "needs root, and systemd's own files"
-    version = "import sys; print(*sys.version_info[:2])"
-    result = subprocess.run([_PYTHON, "-c", version], capture_output=True, text=True, check=False)
-    same = result.stdout.split() == [str(number) for number in sys.version_info[:2]]
-    return "" if same else f"{_PYTHON} is not of the version that the tests run with"
+    if INTERPRETER.parts[1] in ("home", "root"):
+        return f"units see no home directory, and so not {INTERPRETER}"
+    return ""
 
 
 class Machine:
@@ -102,7 +96,7 @@ class Machine:
     def __init__(self, folder: Path, socket: str, files: Mapping[str, str]) -> None:
         (folder / "space").mkdir(parents=True)
         pack_bridge(folder / "bridge.tar")
-        environment = f"home = {_PYTHON.parent}\ninclude-system-site-packages = false\n"
+        environment = f"home = {INTERPRETER.parent}\ninclude-system-site-packages = false\n"
         own = {
             "/etc/fstab": "",
             "/etc/systemd/system/docker.socket": "",  # this machine's own may want the same place
@@ -113,7 +107,7 @@ class Machine:
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(text)
         self._cgroup = Cgroup()
-        where = [self._cgroup.name, str(folder), str(HOME), str(_PYTHON), socket]
+        where = [self._cgroup.name, str(folder), str(HOME), str(INTERPRETER), socket]
         command = ["sh", "-euc", _BOOT, "boot", *where]
         self._server = Server(command, folder / "log", {"PATH": PATH})
         self._server.wait_until(self._is_up)

@@ -1,7 +1,5 @@
 """A root shell on the first manager of a private swarm, with its own /etc and /usr/local/bin."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

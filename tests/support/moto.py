@@ -1,7 +1,5 @@
 """moto, a mock of AWS, on loopback and with dummy credentials."""
 
-from __future__ import annotations
-
 import re
 import socket
 from pathlib import Path

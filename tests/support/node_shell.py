@@ -3,8 +3,6 @@
 One node cannot see the processes of another, so the test's own process runs the script.
 """
 
-from __future__ import annotations
-
 import os
 import socketserver
 import subprocess

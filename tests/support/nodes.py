@@ -6,8 +6,6 @@ made from within these. The kernel kills the switch and every node when the test
 whatever ends it, and with the last of them go links, mounts and data.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterable
 from contextlib import suppress

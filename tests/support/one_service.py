@@ -1,7 +1,5 @@
 """One service on fake servers, with Swarm's restart delay and the bridge's default timings."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.configuration.desired import (

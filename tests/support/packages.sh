@@ -116,11 +116,11 @@ refuse() {
 }
 
 check_python() {
-	"$PYTHON" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || refuse \
-		"Python 3.11 or newer is needed, and $PYTHON is $("$PYTHON" -V 2>/dev/null || echo missing). Nothing was installed." \
-		"Debian 12 and Ubuntu 24.04 have one. Elsewhere, install one beside the system's, and name it:" \
-		"  micromamba create --yes --prefix ~/python3.13 --channel conda-forge python=3.13" \
-		"  export PYTHON=~/python3.13/bin/python"
+	"$PYTHON" -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null || refuse \
+		"Python 3.15 or newer is needed, and $PYTHON is $("$PYTHON" -V 2>/dev/null || echo missing). Nothing was installed." \
+		"Install one beside the system's, and name it:" \
+		"  micromamba create --yes --prefix ~/python3.15 --channel conda-forge python=3.15" \
+		"  export PYTHON=~/python3.15/bin/python"
 	"$PYTHON" -c 'import ensurepip' 2>/dev/null && return
 	venv=$("$PYTHON" -c 'import sys; print("python%d.%d-venv" % sys.version_info[:2])')
 	may_install || refuse "$PYTHON cannot create a virtual environment: install $venv."

@@ -3,8 +3,6 @@
 The servers' state is made up, but the real ``decide`` runs on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The status page of a made up scene, on a port of this machine, as a browser gets it."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

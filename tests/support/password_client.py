@@ -1,7 +1,5 @@
 """Services that log in to PostgreSQL with a user and password from KV, and exit if they cannot."""
 
-from __future__ import annotations
-
 from psycopg.sql import SQL, Identifier, Literal
 
 from tests.support.as_a_user import create_service, mount, system_mounts

@@ -1,7 +1,5 @@
 """Certificates and keys as PEM text, made for one test run."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """A private PostgreSQL server."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import signal

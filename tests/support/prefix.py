@@ -1,7 +1,5 @@
 """Reverse proxies that serve Vault below a path prefix."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

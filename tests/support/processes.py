@@ -1,7 +1,5 @@
 """Servers and directories that are gone after any exit of this process, ``kill -9`` included."""
 
-from __future__ import annotations
-
 import fcntl
 import shutil
 import socket

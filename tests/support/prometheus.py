@@ -1,7 +1,5 @@
 """A private Prometheus that scrapes the bridges of a test, with the alerts that users have."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import urllib.parse

@@ -1,7 +1,5 @@
 """An HTTP proxy in front of one server: it records every request, and can inject faults."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import socket
@@ -191,7 +189,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.end_headers()
             self.wfile.write(answer_instead.body)
             self.close_connection = self.close_connection or answer_instead.missing > 0
-        except (Cut, OSError, http.client.HTTPException):
+        except Cut, OSError, http.client.HTTPException:
             self.close_connection = True
             with contextlib.suppress(OSError):
                 self.connection.shutdown(socket.SHUT_RDWR)

@@ -1,7 +1,5 @@
 """One service on fake servers, without a restart delay and with short timings."""
 
-from __future__ import annotations
-
 from bridge.model.configuration.desired import (
     Content,
     Desired,

@@ -4,8 +4,6 @@
 is hand-made, ``db_v9`` another instance's, and ``key`` a stranger's.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Lets processes in another network namespace reach a server on this machine's loopback."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import select

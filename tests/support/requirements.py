@@ -1,7 +1,5 @@
 """Checks that this machine has the programs for the servers of the tests and the demo."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

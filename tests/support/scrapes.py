@@ -1,7 +1,5 @@
 """Queries a running bridge over HTTP, and keeps its answers to search them for secret values."""
 
-from __future__ import annotations
-
 import json
 import urllib.error
 import urllib.request

@@ -1,7 +1,5 @@
 """The bridge's HTTP server on a local port, without a loop behind it."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import socket

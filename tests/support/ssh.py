@@ -1,7 +1,5 @@
 """A private ssh server, and clients with a configuration of their own."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import shutil

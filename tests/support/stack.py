@@ -1,7 +1,5 @@
 """The stack of ``compose/bridge.yml``, deployed as its page says."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

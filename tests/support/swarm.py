@@ -4,8 +4,6 @@ One signal to one process removes the engine, its containers, networks and data:
 tmpfs that only its mount namespace has.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import re
@@ -461,7 +459,7 @@ class PrivateSwarm(Engine):
     def _answers(self) -> bool:
         try:
             docker.APIClient(base_url=f"unix://{self._socket}", timeout=5).close()
-        except (docker.errors.DockerException, requests.exceptions.RequestException):
+        except docker.errors.DockerException, requests.exceptions.RequestException:
             return False
         return True
 
@@ -508,7 +506,7 @@ class PrivateSwarm(Engine):
         """End the block without an error if the engine crashes: nothing is left to remove then."""
         try:
             yield
-        except (OSError, BridgeError):
+        except OSError, BridgeError:
             with suppress(subprocess.TimeoutExpired):
                 self._server.process.wait(_CRASH_SECONDS)
             if not self.crash():

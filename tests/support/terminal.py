@@ -1,7 +1,5 @@
 """A pseudo-terminal for a bridge's interactive output."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import pty

@@ -1,7 +1,5 @@
 """A private server that speaks Vault's API: OpenBao, or the binary in ``$BRIDGE_TEST_VAULT``."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

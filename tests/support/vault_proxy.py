@@ -1,7 +1,5 @@
 """A private `vault proxy` or `vault agent` in front of a test's Vault."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -3,8 +3,6 @@
 Only the wall clock is set. The boot clock and the monotonic one go on as they are.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

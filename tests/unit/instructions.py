@@ -1,7 +1,5 @@
 """Counts the instructions of a call, which do not depend on the machine's load."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from types import FrameType

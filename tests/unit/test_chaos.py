@@ -1,7 +1,5 @@
 """The schedule and the judgements of ``make chaos``, without servers."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The chaos run's judgement of the auditor's report passes a true one, and fails false ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.text.times import timestamp

@@ -1,7 +1,5 @@
 """A forked bridge behaves like a newly started one, except that it starts sooner."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

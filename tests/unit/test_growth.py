@@ -3,8 +3,6 @@
 Cost is counted in bytecode instructions, so that neither the machine nor its load matters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A bridge that runs for years needs no more memory than on its first day."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.bench.growth import MOST, growth

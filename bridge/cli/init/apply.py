@@ -4,8 +4,6 @@ The credential is the bridge's AppRole login. It goes into files that only their
 into Docker secrets, and is never printed. Only this part of `init` needs the servers' clients.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterator

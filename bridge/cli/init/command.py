@@ -1,7 +1,5 @@
 """The command ``init``, which writes a first configuration and the Vault rights that it needs."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Any
 

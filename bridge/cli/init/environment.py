@@ -3,8 +3,6 @@
 With ``--network``, the bridge and the operator may reach Vault by different ways.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Collects the answers for `init` from its options, from prompts, or from a configuration."""
 
-from __future__ import annotations
-
 import os
 import sys
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The stack's files that `init` writes, the parts of the login that exist, and the next steps."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets
@@ -262,7 +260,7 @@ def find_existing_login(
         with closing(operator_swarm_client(answers)) as swarm:
             secrets = {secret["Spec"]["Name"] for secret in swarm.secrets()}
             services = {service["Spec"]["Name"] for service in swarm.services()}
-    except (SwarmError, click.UsageError):
+    except SwarmError, click.UsageError:
         say(
             f"Note: the swarm does not answer. If it has {', '.join(names.values())} already, skip"
             " the commands that create them.",

@@ -1,7 +1,5 @@
 """The steps of ``init``: collect the answers, write the files, and print or apply the rest."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from functools import partial

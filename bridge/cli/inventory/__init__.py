@@ -1,7 +1,5 @@
 """The command ``list``, which shows the secrets of all instances from the status in Vault."""
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,12 +1,9 @@
 """Reads the inputs of ``list``: the heartbeat and the pages of every instance."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TypeVar
 
 from bridge.cli.wait.locations import (
     NO_STATUS_HINT,
@@ -39,7 +36,6 @@ from bridge.report.vault_status.verdict import (
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import KvDocumentStore, kv2_mounts
 
-_T = TypeVar("_T")
 _RETRY_PAUSES = (0.5, 1.0, 2.0)
 """Seconds between reads of an instance whose bridge is writing its pages."""
 
@@ -163,7 +159,7 @@ class _InstanceReader:
             pages.append(page)
         return instance, pages
 
-    def _parse(self, kind: type[_T], key: str) -> _T | None:
+    def _parse[T](self, kind: type[T], key: str) -> T | None:
         return parse_status_document(kind, self._store.read(f"{self._folder}/{key}").data)
 
 

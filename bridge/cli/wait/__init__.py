@@ -1,7 +1,5 @@
 """The command ``wait``, which follows a rotation through the status in Vault."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

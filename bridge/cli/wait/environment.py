@@ -1,7 +1,5 @@
 """Finds Vault and a token as the ``vault`` and ``bao`` commands do."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator, Mapping
@@ -105,7 +103,7 @@ def _read_token_stored_by_login(environ: Mapping[str, str], tool: str) -> tuple[
             answer = subprocess.check_output(  # noqa: S603 - the user's own helper
                 [Path(helper[1]).absolute(), "get"], env=environ, timeout=60
             )
-        except (OSError, ValueError, subprocess.SubprocessError):
+        except OSError, ValueError, subprocess.SubprocessError:
             raise LoginRefused(
                 f"the token helper {helper[1]} failed", hint="fix it, or set $VAULT_TOKEN"
             ) from None
@@ -120,7 +118,7 @@ def _read_token_stored_by_login(environ: Mapping[str, str], tool: str) -> tuple[
 def _read_optional_file(file: str | Path) -> str:
     try:
         return read_text(file)
-    except (FileNotFoundError, IsADirectoryError):
+    except FileNotFoundError, IsADirectoryError:
         return ""
     except OSError as error:
         raise LoginRefused(f"{file} cannot be read ({error.strerror})") from None

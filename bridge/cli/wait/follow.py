@@ -1,7 +1,5 @@
 """Polls until the verdicts on a rotation are final."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace

@@ -3,8 +3,6 @@
 Every function raises ``VaultError``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 

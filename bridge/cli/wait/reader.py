@@ -1,7 +1,5 @@
 """Reads the inputs of ``wait``: a path's versions, and the status of every instance."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -387,7 +385,7 @@ class _TriggerWriter:
             cas = None
             try:
                 current = store.read(trigger.path)
-            except (VaultRefused, LoginRefused):
+            except VaultRefused, LoginRefused:
                 if not has_trigger_name:
                     raise
             else:

@@ -1,7 +1,5 @@
 """Keeps the user's token alive while ``wait`` runs, and explains its end."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from math import ceil, inf
@@ -116,7 +114,7 @@ class UserTokenRenewer:
             is_running_out = token["ttl"] < min(token["creation_ttl"] * 2 / 3, _RENEW_BELOW)
             if token["renewable"] and is_running_out:
                 self._renew(token["creation_ttl"])
-        except (HttpError, NotVault):  # a gateway may block these paths
+        except HttpError, NotVault:  # a gateway may block these paths
             if self._expires == inf:
                 self._lookup_due = inf  # without its TTL, a renewal might shorten it
         except (VaultUnreachable, *PARSE_ERRORS):
@@ -125,7 +123,7 @@ class UserTokenRenewer:
     def _renew(self, increment: int) -> None:
         try:
             answer = self._api.renew_self(increment=increment)
-        except (HttpError, NotVault):
+        except HttpError, NotVault:
             self._record_limit_reached()
             return
         self._look_up_token()  # behind a proxy, the answer to a renewal is wrapped

@@ -17,8 +17,6 @@ the configuration lists the service, the bridge gives it the secret again, which
 want. So that notice stays beyond the day, until the stack file and the configuration agree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 

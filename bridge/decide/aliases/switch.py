@@ -6,8 +6,6 @@ service's spec names `db`, so the switch waits until the rollout has moved all s
 ``versions/aliases.py`` chooses the version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from itertools import chain
 

@@ -5,8 +5,6 @@ new credential, then for the services to get it, and perhaps for Vault to revoke
 After each read of the swarm, the functions here say which of these is left, and what delays it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 

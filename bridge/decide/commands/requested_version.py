@@ -8,8 +8,6 @@ So the functions here take the path's metadata from a read of Vault that began a
 None if that read failed. With `--wait`, the command then waits for that very version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ A plan has the actions, the holds and the status of all secrets. But `sync db_pa
 fail because another secret is held. A name may also be that of a file or an alias of a secret.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 

@@ -6,8 +6,6 @@ Somebody may write a secret value there by mistake, above all into the field ``s
 message quotes what was written; it names only commands, fields and secrets that exist.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -15,8 +15,6 @@ Further tries depend on `db_v4`:
   count starts again once a task has run for ten minutes before it crashes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bridge.decide.context import Context

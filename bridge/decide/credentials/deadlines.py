@@ -10,8 +10,6 @@ The list starts from what specs, tasks and aliases hold, so it depends neither o
 nor on an answer from Vault. In case of doubt, no replacement is assumed to be coming.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from math import inf

@@ -10,8 +10,6 @@ password at 10:02. Services get that password first, since they are locked out. 
 the request, so the request stays open until the next generation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass

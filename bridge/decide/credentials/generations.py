@@ -9,8 +9,6 @@ lease of its own. This module calls the others in order:
 4. ``renew`` keeps each generation valid while it is needed, and ``revoke`` retires it afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -30,8 +30,6 @@ The pause ends early if somebody requests a rotation, or if another lost credent
 is replaced. A request also ends the backoff after Vault has refused to issue a credential.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bridge.decide.context import Context

@@ -5,8 +5,6 @@ over. A static role's password lasts until Vault rotates it, and a certificate u
 Vault does not answer, its last answer counts. The alarms in ``deadlines.py`` rest on these times.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 

@@ -20,8 +20,6 @@ holds nothing. But no command may report success. `db_v1` is pruned right after 
 user is first noted on the newest generation, where commands find it until the next rotation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 

@@ -17,8 +17,6 @@ There are three limits:
   only when no other bridge has written ``Running`` there for 75 s.
 """
 
-from __future__ import annotations
-
 from bridge.decide.context import Context
 from bridge.decide.credentials.renew import plan_renewals_and_revocations
 from bridge.decide.credentials.revoke import GRACE_TOLERANCE

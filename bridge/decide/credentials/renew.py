@@ -5,8 +5,6 @@ that owns the lease, the *custody token*. So both are renewed as long as anythin
 credential; ``revoke`` decides when nothing can.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from dataclasses import replace

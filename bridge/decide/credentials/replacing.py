@@ -8,8 +8,6 @@ until that rotation has finished, since three credentials would otherwise be val
 coming expiry of the credential in use overrides that wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from math import inf

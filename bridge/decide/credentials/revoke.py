@@ -25,8 +25,6 @@ refused write that the leader stores for each secret would not do: while the dat
 place is taken by the failure to issue the next credential.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ only with its second lease, as when ``username_template`` has no random part. Se
 to the new password, and no lease of that user is revoked while another one is needed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

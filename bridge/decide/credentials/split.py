@@ -4,8 +4,6 @@ Say that `db_user` takes `username` from a database role, and `db_password` take
 secret gets its own credential from Vault, so the password does not belong to the user.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import permutations
 

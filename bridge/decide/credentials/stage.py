@@ -13,8 +13,6 @@ and the second ``VANISHED``. A static password or a certificate has no lease, so
 whether it is valid. Start at ``generation_of``; the other modules act on its result.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import StrEnum
 

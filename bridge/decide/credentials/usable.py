@@ -5,8 +5,6 @@ database user. Services get `db_v4` once Vault has confirmed its lease. If someb
 lease, no further service gets `db_v4`, and none is rolled back to it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

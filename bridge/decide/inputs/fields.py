@@ -8,8 +8,6 @@ Secrets, files and aliases share one namespace, and whatever has a name keeps it
 field that cannot have its name is refused as a whole, like any content that does not fit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The leader mirrors each version as soon as Vault has it, and records the reason 
 the swarm answers most of a command's questions about Vault, without a login.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -7,8 +7,6 @@ or not valid gets a hold, and holds up nothing else (I8). Removing the label doe
 secret away: the service still refers to a version, and so is still updated (``AskedBy.REFERENCE``).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from collections.abc import Mapping as Map

@@ -22,8 +22,6 @@ and only they are read. The rules are:
    as absent. Its metadata is still read, as is that of a refused path, to see that change.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

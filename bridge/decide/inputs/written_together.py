@@ -4,8 +4,6 @@ A user and a password may be written to two paths at once, and be polled half a 
 service that got only one of the two would fail. Half of a pair would be reported as held.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@
    causes no event.
 """
 
-from __future__ import annotations
-
 from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.plan import Plan

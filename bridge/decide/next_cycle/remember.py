@@ -5,8 +5,6 @@ since when a task has stayed up, when a version was first seen, and which action
 must wait before their next try.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

@@ -6,8 +6,6 @@ service had its turn at once. A forecast is never carried out: each cycle decide
 own observation.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -14,8 +14,6 @@ Any other change is held (`NotInPlan`), and the rest of the plan goes on (I8). A
 since the review is hidden, so that no service waits for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 

@@ -10,8 +10,6 @@ A change is of one of three kinds:
 A new field of ``SwarmView`` or ``Desired`` is of the last kind, which is slow but safe.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -9,14 +9,11 @@ holds and notices may be in another order. And versions are mirrored last, which
 anyway. The package's docstring lists what counts as a change.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import filterfalse
 from math import inf
-from typing import TypeVar
 
 from bridge.decide.context import Context
 from bridge.decide.cycle import PlanWithSteps, decide_with_steps
@@ -42,9 +39,6 @@ from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.swarm.links import Key, LinkedObjects, LinkIndex, secret_key, service_key
-
-_K = TypeVar("_K")
-_V = TypeVar("_V")
 
 _SAMPLE_FACTOR = 3
 """If half of a group's secrets are missing in Vault, a sample this many times as large is added.
@@ -401,7 +395,7 @@ def _merge_group_into_memory(part: Memory, before: Memory, group: LinkedObjects)
     """
     ids = group.ids
 
-    def pairs_of_group(keys: Iterable[tuple[str, _K]]) -> list[tuple[str, _K]]:
+    def pairs_of_group[K](keys: Iterable[tuple[str, K]]) -> list[tuple[str, K]]:
         return [key for key in keys if key[0] in ids]
 
     return replace(
@@ -420,9 +414,9 @@ def _merge_group_into_memory(part: Memory, before: Memory, group: LinkedObjects)
     )
 
 
-def _with_entries_replaced(
-    entries: Mapping[_K, _V], former: Iterable[_K], part: Mapping[_K, _V]
-) -> dict[_K, _V]:
+def _with_entries_replaced[K, V](
+    entries: Mapping[K, V], former: Iterable[K], part: Mapping[K, V]
+) -> dict[K, V]:
     """Return a copy of ``entries`` without the keys in ``former``, plus the entries of ``part``."""
     result = dict(entries)
     for key in former:

@@ -17,8 +17,6 @@ also happens once when a service stops needing one of its versions, as with the 
 rotation of the shared secret.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace

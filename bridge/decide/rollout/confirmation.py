@@ -13,8 +13,6 @@ A service may also begin to exit with 0 after v2 was proved, as one that only pr
 does. That doubt ends with the service, and the earlier proof stands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from math import inf

@@ -8,8 +8,6 @@ A gate that is not listed here holds all changes. ``situations/harmful_restart.p
 of its own, since those depend on the service's tasks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
 

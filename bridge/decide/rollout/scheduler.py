@@ -12,8 +12,6 @@ With ``start_with_one``, an update of a service that works may also wait althoug
 see ``FirstServices``.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 

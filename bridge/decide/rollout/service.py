@@ -1,7 +1,5 @@
 """The working state of one service in one decision: the rules' inputs, and their results."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto

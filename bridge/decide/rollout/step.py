@@ -1,7 +1,5 @@
 """The rollout step of a cycle: bindings, status and verdicts, admission, waves, scheduling."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 

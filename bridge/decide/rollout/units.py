@@ -9,8 +9,6 @@ their try together. Versions are a unit if any of these ties them, directly or t
 - An operator has named them in one `retry`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from itertools import takewhile
 

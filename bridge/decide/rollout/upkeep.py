@@ -1,7 +1,5 @@
 """Writes the labels that are due, such as ``good``, drops outdated labels, and prunes versions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

@@ -37,8 +37,6 @@ reference (seen on 20.10, 26.1 and 28.5). That is only reported. The files have 
 nobody can read more than some reference allows, but a program may reject the file's owner or mode.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field, replace

@@ -11,8 +11,6 @@ rollout, or restart its engine. The updater then pauses or rolls back, and names
 It does the same when a worker exits regularly within ``Monitor``.
 """
 
-from __future__ import annotations
-
 import re
 
 from bridge.decide.services.observed import ServiceObservation

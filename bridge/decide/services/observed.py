@@ -16,8 +16,6 @@ the swarm's. ``verify`` runs after both waits, when the application has warmed u
 only for the tasks that were running then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from math import inf

@@ -5,8 +5,6 @@ Perhaps the old password is already revoked. Another try of `db_v2` then stops n
 may bring the service back.
 """
 
-from __future__ import annotations
-
 from bridge.decide.context import Context
 from bridge.model.cycle.rollout import ROLLED_BACK
 from bridge.model.stored.secret_version import SecretVersion

@@ -5,8 +5,6 @@ it while every task crashes, and it also does while an old task is still stoppin
 service during a rollout hides a failure. Only the tasks can be trusted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from operator import attrgetter

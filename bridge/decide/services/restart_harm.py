@@ -5,8 +5,6 @@ with `start-first`, the old and the new task may write to one volume at once. Th
 commands ask ``restart_harms``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from enum import Enum
 

@@ -5,8 +5,6 @@ that names `db_v1`, the service may be using a revoked password. If the stack fi
 altogether, the service loses that file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ for a typo in the next version would come two minutes late. So the leader rememb
 new leader does not know them, and errs towards the later alarm.
 """
 
-from __future__ import annotations
-
 from bridge.decide.context import Context
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service
 from bridge.model.swarm.task_history import CRASH_OUTCOMES

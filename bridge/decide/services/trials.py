@@ -10,8 +10,6 @@ The proof is one task's uptime, and never adds up. Deploys stop interrupting the
 alias has the new version.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.decide.context import Context

@@ -12,8 +12,6 @@ task in the same slot. And if the operator switched to ``stop-first``, Swarm wou
 task and leave the new one pending.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

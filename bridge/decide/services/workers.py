@@ -13,8 +13,6 @@ is far off.
 A service of unknown kind is rolled as a worker too: see ``model/swarm/service_kinds.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from math import inf

@@ -3,8 +3,6 @@
 The steps are data. Each output, such as `status` or the status page, words them for its own reader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 

@@ -7,12 +7,9 @@ The facts become fields of ``Condition``. Reports choose their advice from those
 by parsing a message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import replace
 from functools import cache
-from typing import TypeVar
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.deadlines import earliest_credential_expiry, has_lost_credential
@@ -51,8 +48,6 @@ from bridge.model.stored.requests import Approval, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_QUERIED
-
-_Member = TypeVar("_Member", bound=Hashable)
 
 
 def with_advice_facts(condition: Condition, row: StatusRow, swarm: SwarmView) -> Condition:
@@ -128,7 +123,7 @@ def unrevoked_credentials(holds: Iterable[Hold], swarm: SwarmView) -> Iterator[U
 
 
 @cache
-def _cached_frozenset(*members: _Member) -> frozenset[_Member]:
+def _cached_frozenset[Member: Hashable](*members: Member) -> frozenset[Member]:
     """Return a cached frozenset, to save memory: thousands of secrets share a few distinct sets."""
     return frozenset(members)
 

@@ -1,7 +1,5 @@
 """Builds the condition of a secret and of each of its services, from their top-ranked findings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache

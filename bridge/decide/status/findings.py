@@ -1,7 +1,5 @@
 """Collects all findings on one secret. ``Rank`` says which of them its status shows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

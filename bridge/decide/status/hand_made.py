@@ -5,8 +5,6 @@ of that at first. Once the secret is rotated and `api` still has `db_old`, the w
 hold.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

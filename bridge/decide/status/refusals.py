@@ -8,8 +8,6 @@ Nor has `status` a Vault login. It learns from the leader's heartbeat that a pat
 forbidden, or that its value is unusable. The heartbeat is a label, so that list has a limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice

@@ -3,8 +3,6 @@
 Nothing changes these records. They are not frozen only because each cycle builds thousands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise

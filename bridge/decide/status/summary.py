@@ -1,7 +1,5 @@
 """Assembles the plan from the results of all steps, with one condition for each secret."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 

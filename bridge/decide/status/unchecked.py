@@ -4,8 +4,6 @@ Only the leader knows which passwords it has in memory to log in with. It theref
 unchecked secrets together with the leader's lease, where commands read them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

@@ -15,8 +15,6 @@ request is pending, `db` does not rotate. So ``request_refused_by_guard`` marks 
 does not matter whether `adopt` or the deploy of that configuration comes first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from fnmatch import fnmatchcase

@@ -20,8 +20,6 @@ Docker never returns a secret's value, so a switch needs the value from Vault or
 memory. ``why_value_unavailable`` says when neither has it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 

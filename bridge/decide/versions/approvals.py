@@ -8,8 +8,6 @@ An approval also ends the hold on a value that looks damaged, such as an empty p
 working one. Until then that version is not mirrored, so no alias, deploy or repair can hand it out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

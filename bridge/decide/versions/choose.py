@@ -10,8 +10,6 @@ that creates `db_v3`, or a *hold* that says why it cannot. Updating the services
    secret.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 

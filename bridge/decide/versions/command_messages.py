@@ -5,8 +5,6 @@ these messages say what will happen: which waiting request is cancelled, why ser
 the version that they return to, or why a version stays set aside after `resume`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain

@@ -17,8 +17,6 @@ failed rollouts have caused, and `resume` those of an operator's rollback. See
 by hand, and those that wait because the deploy of a new image has failed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 

@@ -13,8 +13,6 @@ newest mirrored version. A newer value in Vault does not help while tasks hold t
 overdue causes no hold, rollout or revocation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -8,8 +8,6 @@ bad value would be rolled out again. So `db_v1` holds a copy of the labels of `d
 one file and no alias has none unless its newest version is quarantined.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -8,8 +8,6 @@
   version is pruned, since a stack that names the alias would get the other secret's value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property

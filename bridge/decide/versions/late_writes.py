@@ -10,8 +10,6 @@ them: it repeats the values that the operator has rolled back from. A write that
 those values counts as their correction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

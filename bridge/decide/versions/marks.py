@@ -13,8 +13,6 @@ Each public function returns the label writes for one fact:
 A quarantine is the mark that keeps a version from services. Operators read it as "set aside".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -9,8 +9,6 @@
   calls every secret that no spec names unused, so a clean-up of the swarm may remove it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bridge.decide.versions.target import SecretTarget

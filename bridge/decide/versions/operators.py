@@ -7,8 +7,6 @@ and removes the request. The usual rules then move the services back to `db_v1`.
 `retry` and `resume` likewise only drop labels. A refused request stays stored, with the reason.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -7,8 +7,6 @@ certificate never was a pair, and a version without the label ``keys`` cannot be
 The rule applies to any set of files that reach a task together: a service's, or its aliases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 

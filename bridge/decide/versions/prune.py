@@ -6,8 +6,6 @@ fails. So ``plan_pruning`` checks those itself, and also keeps the versions that
 for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 

@@ -10,8 +10,6 @@ command stores its choice in its request, and ``requested_rollback_target`` find
 again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 

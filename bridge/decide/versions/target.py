@@ -14,8 +14,6 @@ this write, which may be an urgent rotation. Going by Vault's times alone would 
 of its nodes differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import pairwise

@@ -7,8 +7,6 @@ both versions have the same value.
 Labels, ``status`` and the status in Vault all use these rules, so that they agree (I16).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 

@@ -9,8 +9,6 @@ answers differ, ``WITHHOLDING_EXCEPTIONS`` says how and why. Code that chooses a
 ``is_usable``, which also respects quarantines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Says which writes to a KV path have changed a secret. Secrets that share one belong together."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bridge.decide.versions.target import SecretTarget

@@ -1,7 +1,5 @@
 """Formats next steps as sentences, for an operator who has a shell on the swarm."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from bridge import encode

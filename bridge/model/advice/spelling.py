@@ -1,7 +1,5 @@
 """Spells the commands and options in a reply as the sender of the request would type them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from enum import Enum, auto
 from typing import Literal

@@ -1,7 +1,5 @@
 """A next step: an action with its arguments, and the conditions under which it helps."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import Literal

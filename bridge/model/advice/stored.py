@@ -3,8 +3,6 @@
 Commands that do not query Vault need the leader's steps for errors in Vault.
 """
 
-from __future__ import annotations
-
 from dataclasses import fields
 from typing import Any, get_args
 

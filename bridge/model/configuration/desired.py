@@ -1,7 +1,5 @@
 """The desired state: the configured secrets, their services, and the rollout rules."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Iterable

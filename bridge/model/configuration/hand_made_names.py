@@ -16,8 +16,6 @@ Only the names that the bridge would make, or that the user has listed, count. A
 with ``files`` makes names such as ``smtp_user``, so a Docker secret ``smtp`` is somebody else's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

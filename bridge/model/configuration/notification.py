@@ -1,7 +1,5 @@
 """Notification topics, receivers and messages."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Probes, which check a service on a new version, and prechecks, which try a database login."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum

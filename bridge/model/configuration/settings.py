@@ -1,7 +1,5 @@
 """Settings: where Vault and the engine are, and how to log in to them."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import dataclass, field

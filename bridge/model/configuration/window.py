@@ -1,7 +1,5 @@
 """Maintenance windows: the times at which rollouts may start."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
@@ -51,7 +49,7 @@ class Window:
         )
         try:
             ZoneInfo(zone)
-        except (ZoneInfoNotFoundError, ValueError, OSError):
+        except ZoneInfoNotFoundError, ValueError, OSError:
             raise ValueError(
                 f"there is no time zone {zone}; one is named `Europe/Berlin`"
             ) from None

@@ -3,8 +3,6 @@
 Only the path shows which engine a template reads. Where it does not, the advice names no source.
 """
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Lets a template use ``ca_chain`` both as one text and, as in Vault, as a list of certificates."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import SupportsIndex

@@ -4,8 +4,6 @@ It asks whether each PEM block can be read, and whether a certificate has expire
 cannot judge passes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bridge.model.content.flaws import DamageSign, Flaw

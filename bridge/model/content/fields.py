@@ -1,7 +1,5 @@
 """Access to single fields of a Vault version."""
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import b64decode, b64encode

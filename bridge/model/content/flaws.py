@@ -5,8 +5,6 @@ shell variable leaves a lone newline, or nothing. Such a value may also be inten
 can approve it. ``certificates`` finds the signs in PEM files.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

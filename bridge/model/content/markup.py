@@ -4,8 +4,6 @@
 it. So ``(username | tojson) + password`` would turn the password ``a&b`` into ``a&amp;b``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ KV v2 allows any string as a field name, but a jinja2 name has only letters, dig
 ``fields["db-password"]`` works for every field, so the error messages suggest that form.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from collections.abc import Set as AbstractSet

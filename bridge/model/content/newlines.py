@@ -4,8 +4,6 @@ Most programs strip the newline, so both values count as the same credential. So
 so the values still count as different files.
 """
 
-from __future__ import annotations
-
 from bridge.model.content.payload import MAX_BYTES, Concealed
 
 

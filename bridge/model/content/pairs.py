@@ -3,8 +3,6 @@
 Import lazily: ``cryptography`` is slow.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Renders the fields of a Vault version as the bytes of a Docker secret."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -6,8 +6,6 @@ what OpenSSL reads, or for an OpenSSH key to what ssh reads. In any other file t
 an embedded block in an unknown spelling passes. So do unknown types, such as PGP's.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Sequence

@@ -4,18 +4,13 @@ A certificate and a private key are a *pair* if they have the same public key. T
 digests of public keys and the ends of certificates, all of which any client of the server sees.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass
 from enum import StrEnum
-from typing import TypeVar
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.content.flaws import DamageSign
-
-_File = TypeVar("_File")
 
 
 class Loadable(StrEnum):
@@ -87,7 +82,7 @@ def read_keys(text: str) -> KeysByFile | None:
         return None
 
 
-def paired_keys(files: Mapping[_File, FileKeys]) -> set[str]:
+def paired_keys[File](files: Mapping[File, FileKeys]) -> set[str]:
     """Return the public keys for which the files have both a certificate and a private key."""
     certified = {key for in_file in files.values() for key in in_file.certificates}
     return certified.intersection(key for f in files.values() for key in f.private_keys)
@@ -107,9 +102,9 @@ def no_longer_loadable(before: KeysByFile, after: KeysByFile) -> Iterator[tuple[
             yield file, _SIGN_OF_LOSS[lost[0]]
 
 
-def broken_halves(
-    before: Mapping[_File, FileKeys], after: Mapping[_File, FileKeys]
-) -> Iterator[tuple[_File, DamageSign]]:
+def broken_halves[File](
+    before: Mapping[File, FileKeys], after: Mapping[File, FileKeys]
+) -> Iterator[tuple[File, DamageSign]]:
     """Yield each file that had half of a pair, and has none after a change.
 
     Each file counts by itself, since nothing says which of `cert.pem` and `fullchain.pem` a server

@@ -5,8 +5,6 @@ pays for each pass through a loop or macro, and for the size of each value that 
 or builds. An operation that can cost much more than its arguments pays in advance: see ``costs``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextvars import ContextVar
 from functools import wraps

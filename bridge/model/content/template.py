@@ -3,8 +3,6 @@
 Rendering errors are reported without jinja2's own message, which may quote a value.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -167,7 +165,7 @@ def _compile_within_limits(template: str) -> tuple[_UndefinedNames, jinja2.Templ
     try:
         names = _UndefinedNames.read(environment.parse(template))
         return names, environment.compile_metered(template, names.functions)
-    except (RecursionError, SyntaxError, MemoryError):  # how Python's compiler reports its limits
+    except RecursionError, SyntaxError, MemoryError:  # how Python's compiler reports its limits
         raise OverBudget("its blocks or expressions are nested too deeply") from None
     except ValueError:
         raise OverBudget("a number has too many digits") from None

@@ -4,8 +4,6 @@ Each action is an immutable value. ``apply`` executes it and returns an ``Outcom
 ``reason`` code and a ``why`` message for users.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

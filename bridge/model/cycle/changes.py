@@ -1,7 +1,5 @@
 """The user-facing summary of a plan, across all the cycles needed to complete it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass

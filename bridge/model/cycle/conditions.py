@@ -1,7 +1,5 @@
 """Holds and conditions: the findings of a plan, for ``status``, the log and the exit code."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from bridge.model.advice.step import OwnSteps, Setting, Steps

@@ -1,7 +1,5 @@
 """The findings that a cycle's steps report, and the choice of the one that a status shows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from operator import attrgetter

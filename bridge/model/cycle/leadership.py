@@ -4,8 +4,6 @@ The lease is a label on a separate Docker config, so that its heartbeats wake no
 overwrite no request.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
@@ -120,7 +118,7 @@ class LeaderLeaseHolder:
                 unchecked=_read_why_credentials_are_unchecked(raw.get("unchecked")),
             )
             parse_nanoseconds(holder.at)
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return None
         return holder
 
@@ -186,7 +184,7 @@ def read_vault_errors(text: str) -> VaultErrors:
     errors: dict[str, Unusable] = {}
     try:
         entries = json.loads(text).items()
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return errors
     for name, entry in entries:
         with suppress(ValueError, TypeError):

@@ -3,12 +3,9 @@
 Losing it only causes delays. Durable state is stored in the labels of Docker secrets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import TypeVar
 
 from bridge.model.cycle.actions import Action
 from bridge.model.reasons import Reason
@@ -259,15 +256,14 @@ class Memory:
         )
 
 
-_Key = TypeVar("_Key")
-_Record = TypeVar("_Record", TaskWatch, TimeOnAliasedVersion, Backoff, PendingConfirmation, Life)
-
-
-def _shift_times(times: Mapping[_Key, float], seconds: float) -> dict[_Key, float]:
+def _shift_times[Key](times: Mapping[Key, float], seconds: float) -> dict[Key, float]:
     return {key: time + seconds for key, time in times.items()}
 
 
-def _shifted_records(records: Mapping[_Key, _Record], seconds: float) -> dict[_Key, _Record]:
+def _shifted_records[
+    Key,
+    Record: (TaskWatch, TimeOnAliasedVersion, Backoff, PendingConfirmation, Life),
+](records: Mapping[Key, Record], seconds: float) -> dict[Key, Record]:
     return {key: record.shifted(seconds) for key, record in records.items()}
 
 

@@ -1,7 +1,5 @@
 """The plan of one cycle, predicates that classify its actions, and the cycle's report."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from itertools import filterfalse

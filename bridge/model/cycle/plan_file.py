@@ -6,8 +6,6 @@ contains no secret value. A removal or a credential's retirement can become due 
 so a new one is not a difference: it is left for a later run.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -155,7 +153,7 @@ class PlanFile:
                 at=str(raw["at"]),
                 changes=tuple(map(_read_change, raw["changes"])),
             )
-        except (KeyError, TypeError, AttributeError, json.JSONDecodeError):
+        except KeyError, TypeError, AttributeError, json.JSONDecodeError:
             raise ValueError("no plan that `vault-bridge plan --out` wrote") from None
 
 

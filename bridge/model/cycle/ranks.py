@@ -4,8 +4,6 @@ The first part chooses among the findings on one service. Each service's choice 
 the findings on the whole secret, in the second part. Within a rank, the first finding wins.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum, auto
 
 

@@ -1,7 +1,5 @@
 """The rollout status of a service. It is derived in each cycle and never stored (I10)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

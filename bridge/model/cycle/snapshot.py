@@ -3,8 +3,6 @@
 A snapshot has versions, times and errors, but never a secret value, lease id or accessor.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import astuple, dataclass, field, fields
 from typing import Any

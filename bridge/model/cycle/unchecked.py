@@ -1,7 +1,5 @@
 """The causes that keep ``precheck`` from repeating its login with a credential in use."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

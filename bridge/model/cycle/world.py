@@ -1,7 +1,5 @@
 """The observed state of Vault and the swarm, each with the time of its read."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@
 search and alert on these names, so they are a public contract.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The findings of a check, and their severity."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any

@@ -1,7 +1,5 @@
 """An outage of the swarm: the credentials that a bridge keeps valid meanwhile, and until when."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bridge.model.text.times import timestamp

@@ -1,7 +1,5 @@
 """The health of a running bridge, and whether a restart would help."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bridge.model.reporting.outage import Outage

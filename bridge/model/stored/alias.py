@@ -4,8 +4,6 @@ A stack file refers to the alias permanently. The bridge switches an alias to an
 removing and recreating it, so its id changes with each switch.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -81,7 +79,7 @@ def read_former_aliases(label: str) -> Mapping[str, str]:
     """
     try:
         return {str(alias_id): str(file) for alias_id, file in json.loads(label).items()}
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return {}
 
 
@@ -120,5 +118,5 @@ def read_foreign_labels(label: str) -> dict[str, str]:
     """Parse the output of ``write_foreign_labels``; empty if the label is damaged."""
     try:
         return labels_of_other_tools({key: str(value) for key, value in json.loads(label).items()})
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return {}

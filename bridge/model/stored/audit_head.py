@@ -5,8 +5,6 @@ evidence file that ends before the head was truncated or restored from a copy. A
 continues the chain from the head.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 

@@ -14,8 +14,6 @@ that could not be read. Only ``FieldRecord.gone`` shows that a former value is n
 path.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace

@@ -13,8 +13,6 @@ under the same id. The rules then see the version as before, and changes to its 
 to the copies.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field

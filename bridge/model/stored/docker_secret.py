@@ -5,8 +5,6 @@ labels and names the others, its *parts*. It is created last, which commits the 
 no version names is an *orphan*: a crash left it behind, and no service ever gets it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

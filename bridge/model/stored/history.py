@@ -5,8 +5,6 @@ of use. This module turns them into times and sentences. The present state of a 
 ``RolloutStatus`` instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 

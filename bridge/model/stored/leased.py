@@ -7,8 +7,6 @@ and the accessor are stored. With those, any later login can look up, renew and 
 generation, but nobody can log in with them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable, Mapping
@@ -389,7 +387,7 @@ def read_unconfirmed_users(labels: Mapping[str, str]) -> tuple[UnconfirmedUser, 
     try:
         users = json.loads(labels.get(UNCONFIRMED_USERS, "[]"))
         return tuple(map(_read_unconfirmed_user, users)) if isinstance(users, list) else ()
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return ()
 
 

@@ -16,8 +16,6 @@ The label ``unconfirmed`` keeps a version from being reported as good while serv
 with 0 on it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field

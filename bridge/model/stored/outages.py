@@ -6,8 +6,6 @@ since when a service has no task, whether it was up before the update, and when 
 restarted.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A ``ContentVerdict`` refuses a version's content, which is then not read again. 
 records a write that a server rejects, which is retried; its label is named ``trouble``.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 

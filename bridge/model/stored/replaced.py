@@ -9,8 +9,6 @@ the path creates a version with the same bytes, and ``wait`` must still confirm 
 rotation.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import asdict, astuple, dataclass

@@ -5,8 +5,6 @@ it. Any other request is removed once it is fulfilled. A refused request stays, 
 until another replaces it. Labels, reasons and events call a request a "wish".
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -212,7 +210,7 @@ class Pause:
         try:
             raw = json.loads(text)
             return cls(str(raw["at"]), _read_operator_reason(raw), str(raw.get("by", "")))
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             return cls("", "its label cannot be read")
 
 

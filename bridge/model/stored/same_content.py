@@ -17,8 +17,6 @@ them:
   them, so that their owner knows what to revoke.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache

@@ -4,13 +4,10 @@ The labels record which version a Docker secret holds, whether it is good, for w
 quarantined, and which rollouts have started. No hash of the value is stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
-from types import MappingProxyType
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakValueDictionary
 
 from bridge.model.content.public_keys import KeysByFile, read_keys
@@ -179,7 +176,7 @@ class SecretVersion:
     flaws: str | None = None
     is_warned_of: bool = False
     aliased: str = ""
-    in_aliases: Mapping[str, StoredFile] = field(default_factory=lambda: _EMPTY_MAP)
+    in_aliases: Mapping[str, StoredFile] = frozendict()
     read_from: DockerSecret | None = field(default=None, repr=False, compare=False)
     order: tuple[int, ...] = field(init=False, repr=False, compare=False)
     rotation: str = field(init=False, repr=False, compare=False)
@@ -740,8 +737,7 @@ _CACHE: WeakValueDictionary[str, SecretVersion] = WeakValueDictionary()
 An entry disappears with the last view that refers to it.
 """
 
-_T = TypeVar("_T")
-_EMPTY_MAP: Mapping[str, Any] = MappingProxyType({})
+_EMPTY_MAP: Mapping[str, Any] = frozendict()
 _EMPTY_SET: frozenset[str] = frozenset()
 """Shared by all versions without quarantines or records, which is most of them."""
 
@@ -766,7 +762,7 @@ def _parse_deletion_state(label: str, *, damaged: Deletion) -> Deletion:
         return damaged
 
 
-def _read_label(labels: Mapping[str, str], name: str, read: Callable[[str], _T]) -> _T | None:
+def _read_label[T](labels: Mapping[str, str], name: str, read: Callable[[str], T]) -> T | None:
     return read(labels[name]) if name in labels else None
 
 

@@ -4,8 +4,6 @@ The state config is the Docker config whose labels hold pauses, approvals and op
 When it fills up, less important labels are refused or dropped, so that `pause` always works.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 

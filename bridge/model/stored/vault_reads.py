@@ -4,8 +4,6 @@ The command writes a label of the state config, the leader adds its answer, and 
 the label. So the read began after the command did, whatever the clocks say.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

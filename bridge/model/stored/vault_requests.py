@@ -4,8 +4,6 @@ The label also holds the latest answers. It changes in the same write as the lab
 sets, so each request takes effect exactly once.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum

@@ -19,8 +19,6 @@ All other references stay as they are, in their order. The rules do not ask whic
 of its ``files`` a service gets: whoever can create a version chooses its content anyway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -18,8 +18,6 @@ version is set aside. The comparison is stored when the version is created, so c
 ``on_unchanged`` later restarts nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any

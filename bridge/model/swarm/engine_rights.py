@@ -4,8 +4,6 @@ The bridge's client builds its requests from this list. The guard, the proxy bet
 the engine, lets only these calls through.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

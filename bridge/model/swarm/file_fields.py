@@ -8,8 +8,6 @@ The parsers of single fields raise a ``ValueError`` that shows the expected form
 the input.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from functools import lru_cache

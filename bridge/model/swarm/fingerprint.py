@@ -8,8 +8,6 @@ Stored labels may have the hash of a template as some engine printed it, so a se
 hash of any engine.
 """
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 import json

@@ -6,8 +6,6 @@
 - A task that was lost in a reboot looks like a process that crashed with exit code 255.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

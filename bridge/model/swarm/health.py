@@ -14,8 +14,6 @@ new replica count explains why that task was created. The bridge does not read S
 limit for this, because the guard hides it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from math import inf

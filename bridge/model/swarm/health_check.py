@@ -4,8 +4,6 @@ A task with a wrong password may look healthy until enough probes have failed. T
 it for that long before it trusts the new value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -13,13 +13,11 @@ such a secret is at rest (see ``AtRest``), a group may include the secret withou
 services. The caller must then expect a partial result for that secret.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import wildcard_adopt_names
@@ -33,8 +31,6 @@ from bridge.model.versions.labels import ALIAS_OF, PREFIX
 Key = Hashable
 """The id of an object in the swarm, or a pair of a kind and a name."""
 
-_K = TypeVar("_K")
-_V = TypeVar("_V")
 
 AtRest = Callable[[str], bool]
 """A test of a secret's name: may a group include the secret without its other services?"""
@@ -67,7 +63,7 @@ def docker_name_key(name: str) -> Key:
     return "name", _VERSION_SUFFIX.sub("", name.lower())
 
 
-def changed_keys(before: Mapping[_K, _V], after: Mapping[_K, _V]) -> list[_K]:
+def changed_keys[K, V](before: Mapping[K, V], after: Mapping[K, V]) -> list[K]:
     """Compare two mappings; return the keys that were added, removed or given another value."""
     if before is after:
         return []

@@ -7,8 +7,6 @@ and the like it relies on the error of Swarm's scheduler, and only if the servic
 whose resources an update could free.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -8,8 +8,6 @@ resumes its paused update. That stops another healthy task, and replaces the pre
 `docker service rollback` needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from dataclasses import dataclass
 from math import inf

@@ -6,8 +6,6 @@ tasks on one volume. ``decide/services/restart_harm.py`` holds the rotation of s
 The guard hides the mounts, command and variables that the guess rests on, and shows its result.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

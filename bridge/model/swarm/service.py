@@ -5,8 +5,6 @@ orchestrator starts tasks from it. Each task keeps the secrets of the Spec that 
 so a changed reference takes effect through an update that replaces the tasks in turn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

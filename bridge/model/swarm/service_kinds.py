@@ -20,8 +20,6 @@ minutes, unless case 2 applies. A configured ``kind`` also ends the doubt: see
 unknown kind.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 from math import inf

@@ -4,8 +4,6 @@ A reference gives the service one file: the content of a Docker secret under a t
 refer to one Docker secret several times, under different targets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any

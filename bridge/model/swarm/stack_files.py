@@ -5,8 +5,6 @@ each deploy of such a stack file replaces all labels of the Docker secret, and f
 differs.
 """
 
-from __future__ import annotations
-
 from bridge.model.advice.step import (
     Command,
     Step,

@@ -5,8 +5,6 @@ one in the same slot, and lists the last few. ``health.py`` concludes from their
 the service is failing.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -5,13 +5,10 @@ ask about the whole swarm, such as which services and tasks still use `db_v1`. T
 immutable, so each index is built on first use and cached.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import TypeVar
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import (
@@ -43,9 +40,6 @@ from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.versions.labels import INSTANCE, PREFIX
 from bridge.model.versions.names import hand_made_base_names
 from bridge.model.versions.source import Identity, Source
-
-_K = TypeVar("_K")
-_V = TypeVar("_V")
 
 
 @dataclass(frozen=True, slots=True)
@@ -804,9 +798,9 @@ class SwarmView:
         return frozenset(task.id for task in self.tasks if task.lost)
 
 
-def group_by_key(pairs: Iterable[tuple[_K, _V]]) -> dict[_K, tuple[_V, ...]]:
+def group_by_key[K, V](pairs: Iterable[tuple[K, V]]) -> dict[K, tuple[V, ...]]:
     """Group values by key, preserving their order."""
-    groups: defaultdict[_K, list[_V]] = defaultdict(list)
+    groups: defaultdict[K, list[V]] = defaultdict(list)
     for key, value in pairs:
         groups[key].append(value)
     return {key: tuple(values) for key, values in groups.items()}

@@ -1,7 +1,5 @@
 """Says in plain words what a task's error from the Docker engine means."""
 
-from __future__ import annotations
-
 import re
 
 _KNOWN_ERROR = re.compile(

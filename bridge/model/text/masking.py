@@ -5,8 +5,6 @@ quoting. A value may contain any character, so the end of a quotation cannot be 
 everything that may belong to it is removed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Reads from a database role's statements what they do, since only the database could say."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Finds the known name that a misspelt one probably means."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Parses and formats the servers' timestamps (RFC 3339, to the nanosecond) and durations (36h)."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from functools import lru_cache

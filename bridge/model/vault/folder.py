@@ -1,7 +1,5 @@
 """Batched reads: on some engines, one request lists the full metadata of a folder's sources."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

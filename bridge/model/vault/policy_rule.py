@@ -1,7 +1,5 @@
 """One rule of a Vault policy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

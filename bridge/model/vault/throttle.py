@@ -1,7 +1,5 @@
 """Slows requests down after Vault has answered one with 429."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from math import inf

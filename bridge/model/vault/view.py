@@ -3,8 +3,6 @@
 An error is stored as its path's result, so that one failing path does not stop the others (I8).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 

@@ -4,8 +4,6 @@ They are the metadata of a KV path, the TTLs of a role, the issuer of certificat
 lifetime of a lease or token, and the error if a read has failed. ``Source`` interprets them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum

@@ -5,13 +5,10 @@ name is never evidence of either. The state config's labels hold requests and ve
 ``docs/design/labels.md`` describes the labels.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import wraps
-from typing import ParamSpec, TypeVar
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.versions.source import Identity, Source, source_from_label
@@ -98,9 +95,6 @@ The bridge changes it to restart an update that hangs on a dead node. It also ch
 a previous spec that names an alias, before that alias is switched.
 """
 
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
-
 
 class NewerLayout(ValueError):
     """A Docker secret of this instance has labels in a format that this bridge does not know."""
@@ -122,11 +116,11 @@ def require_known_layout(labels: Mapping[str, str], instance: str) -> None:
         )
 
 
-def none_if_damaged(read: Callable[_P, _T]) -> Callable[_P, _T | None]:
+def none_if_damaged[**P, T](read: Callable[P, T]) -> Callable[P, T | None]:
     """Make a parser return None for a damaged label, instead of raising an error."""
 
     @wraps(read)
-    def read_or_none(*args: _P.args, **kwargs: _P.kwargs) -> _T | None:
+    def read_or_none(*args: P.args, **kwargs: P.kwargs) -> T | None:
         try:
             return read(*args, **kwargs)
         except PARSE_ERRORS:
@@ -140,9 +134,9 @@ def only_set(**fields: object) -> dict[str, object]:
     return {key: value for key, value in fields.items() if value}
 
 
-def read_labels_with_prefix(
-    labels: Mapping[str, str], prefix: str, read: Callable[[str], _T | None]
-) -> dict[str, _T]:
+def read_labels_with_prefix[T](
+    labels: Mapping[str, str], prefix: str, read: Callable[[str], T | None]
+) -> dict[str, T]:
     """Parse each label that starts with ``prefix``; return the results by the rest of its name.
 
     Damaged labels are skipped.

@@ -1,7 +1,5 @@
 """Names of rotations, and the case-insensitive names of Docker secrets and configs."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from base64 import b32encode

@@ -3,8 +3,6 @@
 The status page and the evidence for auditors show them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 

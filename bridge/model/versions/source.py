@@ -10,7 +10,6 @@ kind, and makes no request to Vault. There are two families:
 """
 
 # ruff: noqa: ARG002 - the default methods ignore arguments that some kinds of source need
-from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence

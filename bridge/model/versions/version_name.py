@@ -5,8 +5,6 @@ them "v1" is a key that was retired long ago. So a number stands alone only if t
 name ends in that number.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 

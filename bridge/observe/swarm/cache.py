@@ -20,13 +20,11 @@ Before a write, the loop reads again what the write rests on (``docs/design/cost
 partial read misses a change, an action is late, but never wrong.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from math import ceil, inf
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from bridge.model.configuration.desired import Rollout
 from bridge.model.content.payload import Concealed
@@ -103,7 +101,7 @@ class ObjectsToRefresh:
         try:
             kind, action, actor = event["Type"], event["Action"], event["Actor"]
             object_id, name = actor["ID"], (actor.get("Attributes") or {}).get("name")
-        except (KeyError, TypeError, AttributeError):
+        except KeyError, TypeError, AttributeError:
             self.everything = True
             return
         match kind, action:
@@ -357,9 +355,6 @@ def _referenced_secret_ids(service: Service, tasks: Iterable[Task]) -> frozenset
     return service.secret_ids.union(*(task.secret_ids for task in tasks if task.unfinished))
 
 
-_T = TypeVar("_T")
-
-
 class ParseCache:
     """The parsed objects of the latest full read, each with the fields that show a change."""
 
@@ -371,10 +366,10 @@ class ParseCache:
         """Forget the objects that the latest read did not list."""
         self._previous, self._current = self._current, {}
 
-    def cached(self, parse: Callable[[Json], _T]) -> Callable[[Json], _T]:
+    def cached[T](self, parse: Callable[[Json], T]) -> Callable[[Json], T]:
         """Return ``parse`` with this cache before it."""
 
-        def parse_if_written(raw: Json) -> _T:
+        def parse_if_written(raw: Json) -> T:
             # The index alone can miss a change: a restored swarm uses indexes again, and the engine
             # counts a service's tasks without a write.
             desired_tasks = (raw.get("ServiceStatus") or {}).get("DesiredTasks")
@@ -383,7 +378,7 @@ class ParseCache:
             if entry is None or entry[0] != stamp:
                 entry = stamp, parse(raw)
             self._current[raw["ID"]] = entry
-            return cast("_T", entry[1])
+            return cast("T", entry[1])
 
         return parse_if_written
 

@@ -1,7 +1,5 @@
 """Listens to the swarm's events. They only wake the loop, which then reads the swarm itself."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Generator

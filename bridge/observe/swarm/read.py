@@ -4,14 +4,12 @@ An object that is not understood becomes ``UnparsedObject``, and blocks only the
 concerns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache, partial
 from sys import intern
-from typing import Any, TypeVar
+from typing import Any
 
 from bridge.errors import PARSE_ERRORS, NotFound, SwarmUnreachable
 from bridge.model.configuration.desired import Rollout
@@ -97,8 +95,6 @@ _DEFAULT_MONITOR = 5.0
 _DEFAULT_RESTART_DELAY = 5.0
 _MAX_READS = 3
 _TRUE = frozenset(("1", "t", "true"))
-
-_T = TypeVar("_T")
 
 
 def read_swarm_view(
@@ -385,11 +381,11 @@ def _view_fields_from_state_config(config: Json | None) -> dict[str, Any]:
     }
 
 
-def _parse_each(
-    kind: str, raws: Iterable[Json], read: Callable[[Json], _T]
-) -> tuple[list[_T], list[UnparsedObject]]:
+def _parse_each[T](
+    kind: str, raws: Iterable[Json], read: Callable[[Json], T]
+) -> tuple[list[T], list[UnparsedObject]]:
     """Parse each object separately; return the results, and the objects not understood."""
-    parsed: list[_T] = []
+    parsed: list[T] = []
     unread: list[UnparsedObject] = []
     for raw in raws:
         try:

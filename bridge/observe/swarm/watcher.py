@@ -1,7 +1,5 @@
 """Reads the swarm: in full, or only the objects that changed or are changing."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace

@@ -7,8 +7,6 @@
 3. Awaited answers, such as those that confirm missing paths, are released together.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from math import inf

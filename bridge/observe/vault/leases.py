@@ -1,7 +1,5 @@
 """Caches the state of each lease, and selects the ones to look up again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 

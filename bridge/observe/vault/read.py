@@ -1,7 +1,5 @@
 """Reads Vault and converts its answers; an error of one path becomes data."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -79,7 +77,7 @@ def read_unit(
         return {first: _read_source(vault, first, retry=with_retries)}
     try:
         listed = kind_of(first).read_metadata_together(vault, unit, with_retries=with_retries)
-    except (VaultUnreachable, LoginRefused):
+    except VaultUnreachable, LoginRefused:
         # Read one source alone. If that fails too, Vault is unavailable, not only the list.
         answer = _read_source(vault, first, retry=False)
         if means_vault_unavailable(answer):

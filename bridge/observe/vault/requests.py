@@ -1,7 +1,5 @@
 """Polls the metadata of the request path in the background, and wakes the loop on a change."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

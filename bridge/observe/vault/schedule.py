@@ -15,8 +15,6 @@ moment a lease is revoked or a single static role is rotated, so these have prio
 requests that it saves go to nothing else.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ lost or not understood stands for all paths. The content is never logged, since 
 secret there by accident.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping

@@ -4,8 +4,6 @@ The cycle takes the latest view and continues, however slow a read is. Nothing i
 answer that differs from the previous one only wakes the loop.
 """
 
-from __future__ import annotations
-
 import contextlib
 import random
 import threading

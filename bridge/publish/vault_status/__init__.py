@@ -1,7 +1,5 @@
 """The sink that writes the status to Vault, in its own thread and on its own connection."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

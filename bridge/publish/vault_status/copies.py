@@ -1,7 +1,5 @@
 """Tracks which status documents in Vault differ from the wanted ones, without going through all."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from math import inf

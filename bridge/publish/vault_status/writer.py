@@ -4,14 +4,11 @@ Each write is check-and-set, and a leader writes the heartbeat first. So a forme
 overwrite its successor, and the heartbeat's version shows whether anybody else has written.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, replace
 from math import ceil, inf
-from typing import Generic, TypeVar
 
 from bridge.config import Configuration
 from bridge.errors import LoginRefused, VaultError, VaultUnreachable
@@ -66,11 +63,10 @@ MAX_OUTDATED_NAMES = 1000
 """The most documents that it names in one string instead, so that it vouches for the others."""
 
 _CONFLICT = "bridges of two swarms write this status: give each swarm its own `instance`"
-_K = TypeVar("_K")
 _Document = Index | SecretStatus | RequestsStatus | RowPage
 
 
-class _WriteRetryQueue(Generic[_K]):
+class _WriteRetryQueue[K]:
     """Tries each new write once, and retries failed ones in turn until one fails again.
 
     So a thousand refused writes cost one request for each backoff, and hold up no other write.
@@ -78,7 +74,7 @@ class _WriteRetryQueue(Generic[_K]):
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._failed: dict[_K, tuple[object, str]] = {}
+        self._failed: dict[K, tuple[object, str]] = {}
         self._failures = 0
         self._retry_at = self._quiet_until = 0.0
 
@@ -86,7 +82,7 @@ class _WriteRetryQueue(Generic[_K]):
     def error(self) -> str:
         return min((error for _, error in self._failed.values()), default="")
 
-    def attempt_due_writes(self, due: Mapping[_K, object], write: Callable[[_K], None]) -> bool:
+    def attempt_due_writes(self, due: Mapping[K, object], write: Callable[[K], None]) -> bool:
         """Write for a slice of time; return whether more can be written at once."""
         now = self._clock()
         failed = self._failed = {

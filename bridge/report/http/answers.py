@@ -3,8 +3,6 @@
 A handler is a pure function of the bridge's state, so a request changes nothing and never waits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Answers probes: is the bridge alive, is it ready, what is the state of each secret?"""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import asdict
 

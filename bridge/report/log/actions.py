@@ -1,7 +1,5 @@
 """Logs actions: one line for each secret that an action concerns, whatever its result."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass
 

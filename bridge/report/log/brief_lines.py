@@ -1,7 +1,5 @@
 """Formats log lines as sentences for a terminal, omitting those that the command shows anyway."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 

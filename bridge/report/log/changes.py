@@ -3,8 +3,6 @@
 A change of many secrets at once, as when Vault becomes unavailable, is one line.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Labels have low cardinality: names from the configuration, fixed words, and numb
 generations. The series of a service or secret disappear when it leaves the configuration.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

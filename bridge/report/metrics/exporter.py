@@ -4,8 +4,6 @@ States are computed from the latest cycle, so removed objects leave no stale ser
 cached until the next cycle.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Computes state gauges from the latest cycle, so that removed objects have no series."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace

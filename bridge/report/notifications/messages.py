@@ -1,7 +1,5 @@
 """Writes notifications as plain text that fits a phone and contains no secret value."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Extracts from a cycle the current problems and one-off events that may need a notification."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from math import inf

@@ -27,8 +27,6 @@ failure. Once `db_v3` has been rolled out successfully, it gets *recovered*. The
 The module is pure. If its state is lost, it behaves like a process that has just become the leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from math import inf

@@ -8,8 +8,6 @@ is the second defence after escaping. Its links use Vault's older UI paths, whic
 accept.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Writes the status page as one self-contained HTML document, with its content security policy."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from base64 import b64encode

@@ -4,8 +4,6 @@ The timeline has a horizontal lane for each version, and a band where two versio
 Events are minutes or months apart, so distances on the axis grow with the logarithm of the time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import accumulate, pairwise
 from math import inf, log1p

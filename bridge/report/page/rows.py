@@ -1,7 +1,5 @@
 """Builds the page's row for one secret: its state, its details, and whether it needs attention."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The top of the page: the headline, banners and facts about the bridge as a whole."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

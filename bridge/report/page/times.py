@@ -1,7 +1,5 @@
 """Formats durations, relative times and exact times for the page."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from bridge.model.text.times import rounded_duration_text, two_unit_duration

@@ -3,8 +3,6 @@
 Times are seconds since the epoch, or None if not known. Texts are plain; the template escapes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

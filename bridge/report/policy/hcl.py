@@ -1,7 +1,5 @@
 """Formats Vault's one-time setup: policies as HCL, split if too large, and other writes."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping

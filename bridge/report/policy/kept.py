@@ -7,8 +7,6 @@ These rules are derived from labels in the swarm, which the bridge itself can wr
 cannot widen its own rights, no rule here reads a value, issues a credential or rotates a password.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

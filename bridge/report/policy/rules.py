@@ -1,7 +1,5 @@
 """Derives the minimal Vault policy for a configuration, as HCL and as commands."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

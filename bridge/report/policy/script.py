@@ -4,8 +4,6 @@ Without `--force`, the script stops if an existing role has only other policies.
 to another bridge, which would lose its rights at its next login.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 

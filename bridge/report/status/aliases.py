@@ -1,7 +1,5 @@
 """Lists the aliases of a secret with the version that each holds, for `status` and the page."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

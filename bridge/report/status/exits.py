@@ -1,7 +1,5 @@
 """Computes a command's exit code from a plan."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Warns where ``status`` calls a value unused only because a service seems to be a worker."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bridge.model.configuration.desired import Desired

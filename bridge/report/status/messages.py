@@ -1,7 +1,5 @@
 """Writes the messages below the table of ``status``: each cause once, with its next steps."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import chain

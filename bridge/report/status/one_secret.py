@@ -3,8 +3,6 @@
 The notes are its pauses, approvals and quarantines. The status page shows them too, as "Marks".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain

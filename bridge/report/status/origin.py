@@ -1,7 +1,5 @@
 """Reports which bridge leads, and where a command got its data about Vault."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -4,8 +4,6 @@ A plan's conditions assume that the plan is applied at once, but `status` applie
 has a new version and no bridge runs, the plan says `Rolling`, and `status` must say `Held`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Writes a plan for a terminal, for a merge request, and for programs."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain

@@ -1,7 +1,5 @@
 """Shows below the table of ``status`` how the bridge answered the requests written to Vault."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bridge.model.stored.vault_requests import RequestResult

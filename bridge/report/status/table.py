@@ -1,7 +1,5 @@
 """Writes the state of all secrets and services, as a table for people and as JSON for programs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import dropwhile
 from typing import Any

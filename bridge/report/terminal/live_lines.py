@@ -1,7 +1,5 @@
 """Writes one line for each service that is being rolled, cut to the size of the terminal."""
 
-from __future__ import annotations
-
 from rich.cells import cell_len
 from rich.text import Text
 

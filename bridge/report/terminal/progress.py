@@ -3,8 +3,6 @@
 Everything is read from the swarm, so the work of another leading bridge is shown in the same way.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 

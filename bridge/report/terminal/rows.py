@@ -1,7 +1,5 @@
 """Prints rows, tables and text: laid out for a terminal, or one line each when piped."""
 
-from __future__ import annotations
-
 import math
 import re
 import textwrap

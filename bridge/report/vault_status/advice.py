@@ -4,8 +4,6 @@ A step comes with a ``vault`` command wherever one exists. Otherwise it says who
 The user may write values, but not read them. A step that needs more says so before its command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 

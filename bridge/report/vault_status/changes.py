@@ -3,8 +3,6 @@
 It follows the same links between secrets and services as the decision of a cycle does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bridge.decide.context import Context

@@ -7,8 +7,6 @@ needs it, such as an alias or a task on a node that is down. After that it is "u
 People revoke credentials on these answers, so any doubt means no.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 

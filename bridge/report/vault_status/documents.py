@@ -7,12 +7,10 @@ A version is identified by Vault's ``created_time``, since a path that is delete
 again.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field, is_dataclass
 from functools import cache
-from typing import Any, Literal, TypeVar, get_args, get_origin, get_type_hints
+from typing import Any, Literal, get_args, get_origin, get_type_hints
 
 from bridge.model.configuration.desired import PATH_PLACEHOLDER
 
@@ -383,9 +381,6 @@ class HeartbeatDocument:
         return ALL not in self.outdated and key not in self.outdated
 
 
-_T = TypeVar("_T")
-
-
 def pack_as_string(data: object) -> dict[str, str]:
     """Serialize a document into one string field, which ``parse_status_document`` accepts too.
 
@@ -395,13 +390,13 @@ def pack_as_string(data: object) -> dict[str, str]:
     return {_PACKED: json.dumps(data, separators=(",", ":"))}
 
 
-def parse_status_document(kind: type[_T], data: object) -> _T | None:
+def parse_status_document[T](kind: type[T], data: object) -> T | None:
     """Parse data from Vault as a document of the type ``kind``; None if the data does not fit."""
     try:
         if isinstance(data, dict) and _PACKED in data:
             data = json.loads(str(data[_PACKED]))
-        document: _T = _parse(kind, data)
-    except (TypeError, ValueError, RecursionError):
+        document: T = _parse(kind, data)
+    except TypeError, ValueError, RecursionError:
         return None
     return document
 

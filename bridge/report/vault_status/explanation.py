@@ -3,8 +3,6 @@
 ``wait`` imports this module, so it must not import the code that derives a status.
 """
 
-from __future__ import annotations
-
 from bridge.model.reasons import State
 
 ASK_OPERATORS = "ask the swarm's operators to"

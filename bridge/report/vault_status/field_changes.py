@@ -4,8 +4,6 @@ Several secrets in several swarms may each read some of the path's fields. The u
 write, so ``wait`` joins their outcomes into one answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import astuple
 

@@ -6,8 +6,6 @@ Say that a row was written as `Synced`, and the bridge has stopped since. ``list
 All times come from Vault's clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from math import inf

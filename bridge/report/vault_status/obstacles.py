@@ -1,7 +1,5 @@
 """Explains what a rotation still waits for and what to do, for a user without access to Docker."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 

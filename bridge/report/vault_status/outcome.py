@@ -7,8 +7,6 @@ patches another field, its outcome is "unchanged", and version 2 stays "done".
 ``wait`` and ``list`` look these outcomes up, and judge only whether the status is fresh.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

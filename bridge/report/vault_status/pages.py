@@ -5,8 +5,6 @@ not be read at the same instant. Pages are written before the queued status docu
 heartbeat confirms both separately. So neither ``list`` nor ``wait`` delays the other.
 """
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 An annotation is a one-line summary in the custom metadata of a secret's KV path.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Builds the status document ``requests``, which answers the requests written to Vault."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from bridge.model.stored.vault_requests import OLD_ANSWER_SECONDS, RequestAnswer

@@ -1,7 +1,5 @@
 """The policy rules for writing and for reading the status and operators' requests in Vault."""
 
-from __future__ import annotations
-
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import StatusSettings, VaultSettings
 from bridge.model.vault.policy_rule import Rule

@@ -8,8 +8,6 @@ version.
 The module is pure. All times come from Vault's clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Writes the one-line summary of a secret for a user who can reach Vault, but not the swarm."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ They are raw requests. docker-py's own service update writes defaults into the s
 tasks at the next stack deploy, and docker-py cannot update secrets or configs.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager

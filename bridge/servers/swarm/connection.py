@@ -9,8 +9,6 @@ negotiated before an update of a service, unless the read just before has confir
 No proxy and no ``~/.netrc`` is used, since bodies contain the data of Docker secrets.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping
@@ -396,7 +394,7 @@ def _error_message(answer: requests.Response) -> str:
         return ""
     try:
         message = answer.json().get("message")
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         message = None
     text = str(message or answer.text.strip() or f"{answer.status_code} {answer.reason}")
     return mask_engine_text(text)

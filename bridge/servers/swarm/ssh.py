@@ -5,8 +5,6 @@ output carry the connection. They are attached to a socket, so that timeouts wor
 connection. The client uses ``~/.ssh/config`` and ``known_hosts``, and never prompts.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shlex

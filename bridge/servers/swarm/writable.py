@@ -4,8 +4,6 @@ An action's call passes through ``SwarmWithLabelCopies`` and then ``CacheInvalid
 it reaches ``Swarm``, which documents each call.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.servers.swarm.calls import Swarm

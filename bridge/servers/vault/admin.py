@@ -3,8 +3,6 @@
 The running bridge has no such token, and does not use this module.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ The status alone is not enough: Vault answers 500 for a role that is not allowed
 while the database is down, and a load balancer answers 403 or 404 for reasons of its own.
 """
 
-from __future__ import annotations
-
 import re
 from http import HTTPStatus
 from typing import Any

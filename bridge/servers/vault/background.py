@@ -4,13 +4,11 @@ Vault may wait 90 s for a database. Meanwhile other leases must be renewed, serv
 and the leader's lease kept. So a cycle waits briefly, and a later one takes the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from bridge.model.cycle.actions import (
     Action,
@@ -31,7 +29,6 @@ FOREGROUND_WAIT_SECONDS = 2.0
 MIN_RENEWAL_RETRY_SECONDS = 10.0
 """Minimum seconds before an unanswered renewal is repeated; its lease may expire soon."""
 
-_T = TypeVar("_T")
 _Write = MintGeneration | TendGeneration
 
 
@@ -98,8 +95,8 @@ class BackgroundWrites:
             self._idle.is_urgent = True  # it writes for a cycle
         return self._idle
 
-    def run(
-        self, action: _Write, write: Callable[[], _T], on_result: Callable[[_T], Outcome]
+    def run[T](
+        self, action: _Write, write: Callable[[], T], on_result: Callable[[T], Outcome]
     ) -> Outcome:
         """Run ``write`` and pass its result to ``on_result`` in the cycle's thread.
 
@@ -110,7 +107,7 @@ class BackgroundWrites:
         if wake is None:
             return on_result(write())
 
-        def start() -> Future[_T]:
+        def start() -> Future[T]:
             started = start_in_thread(write)
             wait([started], FOREGROUND_WAIT_SECONDS)
             if cancellation.is_stop_requested:  # no cycle follows, so use the grace period

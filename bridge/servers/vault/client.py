@@ -1,7 +1,5 @@
 """The bridge's access to Vault: one login, and the requests that use it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import replace
@@ -254,7 +252,7 @@ class Vault:
         """Return the ``lookup-self`` data of the bridge's token; empty if that is not allowed."""
         try:
             return data_of(self.session.reads_without_retry.tokens.lookup_self())
-        except (HttpError, NotVault):
+        except HttpError, NotVault:
             return {}
 
     def capabilities(self, paths: list[str]) -> dict[str, list[str]]:

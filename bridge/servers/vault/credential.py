@@ -1,7 +1,5 @@
 """Reads the login credential from its files, again at each login."""
 
-from __future__ import annotations
-
 import re
 
 from bridge.errors import LoginRefused, VaultUnreachable
@@ -97,7 +95,7 @@ def _unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:
         path = str(http.post("sys/wrapping/lookup", "", {"token": token})["data"]["creation_path"])
     except HttpError as error:
         raise _unwrap_error(file, error) from None
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         raise VaultUnreachable("Vault's answer is not understood") from None
     if not re.fullmatch(rf"auth/{re.escape(mount)}/role/[^/]+/secret-id", path):
         raise LoginRefused(
@@ -110,7 +108,7 @@ def _unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:
         return str(http.api(token).wrapping.unwrap()["data"]["secret_id"])
     except HttpError as error:
         raise _unwrap_error(file, error) from None
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         raise VaultUnreachable("the unwrapped answer is not understood") from None
 
 

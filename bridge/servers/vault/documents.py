@@ -1,7 +1,5 @@
 """Reads and writes KV v2 documents that hold no secret: the status and the trigger."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -154,7 +152,7 @@ def find_mount(read: Callable[[str], Any], path: str, *, in_namespace: bool) -> 
         below = path.removeprefix(child)
         try:
             mount = data_of(read(quote(f"{child}sys/internal/ui/mounts/{below}")))
-        except (HttpError, LoginRefused, NotVault):  # gateways often block sys/internal
+        except HttpError, LoginRefused, NotVault:  # gateways often block sys/internal
             continue
         # Vault puts all namespaces before a child's mount. Drop those that the path lacks.
         name = str(mount.get("path", "")).strip("/")
@@ -169,7 +167,7 @@ def kv2_mounts(session: Session) -> list[str]:
     """Return the KV v2 mounts in which the token may do anything; empty if Vault does not say."""
     try:
         mounts = data_of(session.read("sys/internal/ui/mounts")).get("secret") or {}
-    except (HttpError, LoginRefused, NotVault):
+    except HttpError, LoginRefused, NotVault:
         return []
     return sorted(
         path.strip("/")

@@ -13,8 +13,6 @@ an update, go up to 0.25 s before their slots. So they pass whatever waits, and 
 for them. A sliding window keeps every second within ``max_rps``.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import threading
@@ -474,7 +472,7 @@ def is_held_by_control_group(answer: requests.Response, requested_ttl: int = 0) 
         return False  # spares a long list its parsing
     try:
         wrap_info = answer.json()["wrap_info"]  # the match may be a field of a secret
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return False
     if not isinstance(wrap_info, dict):
         return False

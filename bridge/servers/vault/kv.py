@@ -8,8 +8,6 @@ OpenBao's folders are polled with ``LIST detailed-metadata``. ``SCAN`` has no pa
 a broader grant.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -124,7 +122,7 @@ class KvClient:
                 scanned = _request_names_in_folder(
                     self._session, root, f"scan=true&limit={NO_LIMIT}", with_retries
                 )
-            except (HttpError, NotVault):  # a gateway may block it; lists work too
+            except HttpError, NotVault:  # a gateway may block it; lists work too
                 self._scan_failed_at_login[prefix] = self._session.login.count
             else:
                 if scanned:  # empty is ambiguous: no paths, or a server that ignores `scan`
@@ -191,7 +189,7 @@ class KvClient:
         api_path = f"sys/internal/ui/mounts/{quote(path.mount)}/{quote(path.vault_path)}"
         try:
             mount = data_of(self._session.http.get(api_path, self._session.token()))
-        except (HttpError, VaultError):
+        except HttpError, VaultError:
             return None
         if not mount:
             return None
@@ -214,7 +212,7 @@ class KvClient:
         for mount, shorter in _possible_path_corrections(path):
             try:
                 self._session.reads_without_retry.kv.read_secret_metadata(shorter, mount)
-            except (HttpError, VaultError):
+            except HttpError, VaultError:
                 continue
             keys = {"mount": (path.mount, mount), "path": (path.vault_path, shorter)}
             corrections = (f"`{key}: {new}`" for key, (old, new) in keys.items() if new != old)

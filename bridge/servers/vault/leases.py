@@ -4,8 +4,6 @@ Each credential is issued with a custody token of its own, since a lease is revo
 that created it. The token is used for that one request and forgotten; only its accessor is kept.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

@@ -7,8 +7,6 @@ The cycle's thread and the watcher's threads share one token. If there is none, 
 and the others wait for it.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable
@@ -470,7 +468,7 @@ class Login:
                 return data
         except HttpError as error:
             return {} if error.not_found else None
-        except (NotVault, KeyError, TypeError, ValueError):
+        except NotVault, KeyError, TypeError, ValueError:
             return None
 
     def log_in_for_extra_token(self) -> Json:
@@ -570,7 +568,7 @@ class Login:
                 initial_ttl=ttl,
                 increment=max(int(data.get("creation_ttl") or 0), int(ttl)) or None,
             )
-        except (HttpError, NotVault, KeyError, TypeError, ValueError):
+        except HttpError, NotVault, KeyError, TypeError, ValueError:
             return _Token(text=text, sent=sent, is_ttl_unknown=True)
 
     def _request_token(self, files: Files, sent: float) -> _Token:
@@ -589,7 +587,7 @@ class Login:
                 policies=frozenset(answer.get("policies") or ()),
                 has_limited_uses=bool(answer.get("num_uses")),
             )
-        except (KeyError, TypeError, ValueError, AttributeError):
+        except KeyError, TypeError, ValueError, AttributeError:
             raise VaultUnreachable("Vault's answer to the login is not understood") from None
 
     def _log_in_and_get_auth_block(self, files: Files) -> Json:
@@ -609,7 +607,7 @@ class Login:
                 raise
             failure = f"the login at auth/{self._auth.mount} was answered with {error.status}"
             raise self._error_if_expired(files, failure) or error from None
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             answer = None
         if not isinstance(answer, dict):
             raise VaultUnreachable("Vault's answer to the login is not understood")

@@ -6,8 +6,6 @@ program is late. A certificate for a day may be either, so it gets a warning unt
 seen it replaced.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import time
@@ -116,7 +114,7 @@ def read_certificate_end(
 
     try:
         chain = x509.load_pem_x509_certificates(read_text(file).encode())
-    except (OSError, ValueError, x509.InvalidVersion):
+    except OSError, ValueError, x509.InvalidVersion:
         return None  # the login says what is wrong with the file
     now = time.time()
     issuers = [ca for ca in chain[1:] if has_failed or ca.not_valid_after_utc.timestamp() > now]

@@ -1,7 +1,5 @@
 """Requests for roles: dynamic ones with the limits of their mounts, and static ones."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping
@@ -87,7 +85,7 @@ class Roles:
         limits = self.effective_ttls(mount, f"{folder}/{name}", retry=with_retries)
         try:
             default_ttl, max_ttl = float(data["default_ttl"]), float(data["max_ttl"])
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             message = f"Vault's answer on the role of {role} is not understood"
             raise VaultUnreachable(message) from None
         max_ttl = min(filter(None, (max_ttl, limits.max_ttl)), default=VAULT_DEFAULT_MAX_TTL)
@@ -190,7 +188,7 @@ def _parse_first_statement_as_json(statements: Any) -> dict[str, Any]:
     """Return the first statement as an object, if it is one. Go ignores the case of its keys."""
     try:
         return {key.lower(): value for key, value in json.loads(statements[0]).items()}
-    except (AttributeError, LookupError, TypeError, ValueError):
+    except AttributeError, LookupError, TypeError, ValueError:
         return {}
 
 
@@ -240,7 +238,7 @@ class StaticRoleClient:
                 scheduled,
                 user=str(data.get("username") or ""),
             )
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             raise VaultUnreachable(f"Vault's answer on the role {role} is not understood") from None
 
     def definition(self, source: RoleSet, role: str, *, with_retries: bool = True) -> Json:
@@ -293,7 +291,7 @@ class StaticRoleClient:
             rotated = _last_rotation_time(data)
             if rotated != NEVER_ROTATED:
                 return Password({key: data[key] for key in ("username", "password")}, rotated)
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             raise VaultUnreachable(f"Vault's answer on the role {role} is not understood") from None
         raise VaultRefused(Reason.VAULT_REFUSED, source.never_rotated(role))
 

@@ -1,13 +1,11 @@
 """Sends requests with the bridge's token, retries reads, and replaces a dead or denied token."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
@@ -18,7 +16,6 @@ from bridge.servers.vault.http import Http, HvacAdapter
 from bridge.servers.vault.login import Login
 
 READ_TRIES = 3
-_T = TypeVar("_T")
 
 MAX_RETRY_WAIT = 2.0
 """Longest ``Retry-After`` in seconds to honour; beyond it the read waits for the next poll."""
@@ -105,7 +102,7 @@ class Session:
         """Return the token of the login; log in if there is none."""
         return self.login.current_token or self.run_cancellable(self.login.token)
 
-    def run_cancellable(self, call: Callable[[], _T]) -> _T:
+    def run_cancellable[T](self, call: Callable[[], T]) -> T:
         """Run a blocking call of the login so that it can be cancelled like a request."""
         return self.http.cancellation.run(call)
 

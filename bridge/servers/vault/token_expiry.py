@@ -1,7 +1,5 @@
 """Finds out when a token that was handed to the bridge expires, despite all renewals."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from dataclasses import dataclass

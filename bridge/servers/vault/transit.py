@@ -1,7 +1,5 @@
 """Signs with Vault's transit engine. The private key never leaves Vault."""
 
-from __future__ import annotations
-
 import base64
 
 from bridge.errors import VaultRefused, VaultUnreachable

@@ -1,7 +1,5 @@
 """Connects to Vault by TCP, TLS, an outbound proxy or a Unix socket, and explains failures."""
 
-from __future__ import annotations
-
 import re
 import socket
 import time

@@ -1,7 +1,5 @@
 """Assembles a database script from its files, and from options that are safe in each place."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The kind ``database``: a dynamic role's configuration, policy rules and preflight checks."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar

@@ -1,7 +1,5 @@
 """A dynamic role: each generation is a credential of its own, with a lease."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """The kind ``kv``: how a KV v2 path, or a tree of them, is configured, watched and read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 

@@ -1,7 +1,5 @@
 """Parses the metadata of a KV v2 path, and warns if that schedules a deletion."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from sys import intern
 from typing import Any

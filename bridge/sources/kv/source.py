@@ -1,7 +1,5 @@
 """A KV v2 path: each new version is mirrored."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """The kind ``leased``: how a path of any engine is configured, watched and checked."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 

@@ -5,8 +5,6 @@ layout, an older release would take their Docker secrets for somebody else's, an
 them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

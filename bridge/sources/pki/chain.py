@@ -1,7 +1,5 @@
 """Evaluates certificate chains as a client does. Import lazily: ``cryptography`` is slow."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterable, Iterator, Sequence

@@ -7,8 +7,6 @@ A poll reads only the role's present issuer. Any other issuer is read when the c
 up, and is found by its fingerprint in the mount's public list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ Whatever can fail without a certificate is tried first, so that a broken templat
 password of a keystore issues nothing. Import lazily: ``cryptography`` is slow.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import replace

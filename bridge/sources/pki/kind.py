@@ -1,7 +1,5 @@
 """The kind ``pki``: how a certificate is configured, checked, issued and revoked."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Predicts which names of a request a role refuses, or drops from the certificate."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

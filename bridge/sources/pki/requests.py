@@ -1,7 +1,5 @@
 """Requests to the PKI engine. Each raises ``VaultError`` as ``Vault`` does."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """A role of the PKI engine: each generation is a certificate, valid until its expiry."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from math import inf

@@ -1,7 +1,5 @@
 """The kind ``static``: how static roles are configured, checked, and rotated in turn."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar

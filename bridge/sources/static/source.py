@@ -1,7 +1,5 @@
 """Static roles, taken in turn: each generation is the password of one of them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """Configuration, polling and reading of a KV v1 path."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 

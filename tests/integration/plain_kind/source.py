@@ -1,7 +1,5 @@
 """A path of a KV v1 engine, which keeps no versions: the value carries its own number."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar

@@ -1,7 +1,5 @@
 """A kind of source is one folder, which configuration, reads, policy and decisions use."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

@@ -1,14 +1,12 @@
 """A bridge and its servers in memory: runs cycles, and injects faults into them."""
 
-from __future__ import annotations
-
 import copy
 import io
 import math
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
-from typing import Any, ParamSpec, cast
+from typing import Any, cast
 
 from bridge.errors import SwarmUnreachable
 from bridge.loop.reconcile import CycleResult
@@ -47,19 +45,16 @@ LONGEST_WORK = 600 + 400
 """Seconds within which a bridge comes to rest: its longest backoff, plus all rollouts."""
 
 
-_P = ParamSpec("_P")
-
-
 class Verdicts:
     """Collects failures in hooks, which the bridge's error handling or a crash would hide."""
 
     def __init__(self) -> None:
         self._failures: list[Exception] = []
 
-    def kept(self, judge: Callable[_P, None]) -> Callable[_P, None]:
+    def kept[**P](self, judge: Callable[P, None]) -> Callable[P, None]:
         """Wrap a check as a hook that stores its failure instead of raising it."""
 
-        def hook(*args: _P.args, **kwargs: _P.kwargs) -> None:
+        def hook(*args: P.args, **kwargs: P.kwargs) -> None:
             try:
                 judge(*args, **kwargs)
             except Exception as error:  # noqa: BLE001 - ``check`` raises it

@@ -4,8 +4,6 @@ The real loop runs, with its cadence, its leader's lease and its lookups. A brid
 at any call, for longer than the lease lasts, while another one keeps running.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, cast
 

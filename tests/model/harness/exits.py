@@ -1,7 +1,5 @@
 """A model at rest for scripts about exiting tasks, and the wait for its success."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from tests.model.models.kv_model import Model

@@ -1,7 +1,5 @@
 """An application whose secrets are fields of one path, beside a service with its own secret."""
 
-from __future__ import annotations
-
 from typing import cast
 
 from bridge.cli.wait.follow import Verdicts, poll_until_final, wait_exit_code

@@ -1,7 +1,5 @@
 """A bridge in memory, one service that names the aliases of its secrets, and an operator."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

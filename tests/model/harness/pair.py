@@ -1,7 +1,5 @@
 """Two secrets of one service, on servers in memory."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import cast
 

@@ -4,8 +4,6 @@ Three parts are replaced, since they would need threads or a second machine: the
 (``clocks`` runs the real one), the pace at which Vault is read, and the probes of ``verify``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any, Protocol, cast
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """A bridge in memory, a proxy with certificates and keys, and a judge of I18."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

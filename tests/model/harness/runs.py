@@ -9,18 +9,14 @@ and recovery once the faults have ended. Only fixed seeds have deadlines in the 
 ``BRIDGE_MODEL_SHARE=0.5`` plays half of the long form's examples.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import traceback
 from collections.abc import Callable, Sequence
 from itertools import product
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
-
-_F = TypeVar("_F", bound=Callable[..., None])
 
 Script = list[tuple[str, dict[str, Any]]]
 """Names of a model's methods, each with its arguments; the first one is ``begin``."""
@@ -35,10 +31,10 @@ in_batches = pytest.mark.parametrize(
 """Splits a long form into tests that the processes share, each within the timeout."""
 
 
-def step(**choices: Sequence[Any]) -> Callable[[_F], _F]:
+def step[F: Callable[..., None]](**choices: Sequence[Any]) -> Callable[[F], F]:
     """Mark a method as a step of a model, with the values that each argument may take."""
 
-    def mark(method: _F) -> _F:
+    def mark(method: F) -> F:
         vars(method)["choices"] = choices
         return method
 

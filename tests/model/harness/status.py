@@ -1,7 +1,5 @@
 """The status in Vault after one cycle, the rows of ``list``, and the verdicts of ``wait``."""
 
-from __future__ import annotations
-
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.plan import Plan

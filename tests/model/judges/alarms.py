@@ -3,8 +3,6 @@
 The danger is read from the fakes' specs, tasks and leases, whatever is configured.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bridge.errors import Exit

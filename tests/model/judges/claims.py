@@ -4,8 +4,6 @@ The claims are ``Synced``, ``unused`` in conditions and labels, the status docum
 the verdict of ``wait`` on these.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """I16: a service that keeps crashing, as the fakes' tasks show, is not exit 0 for long."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from bridge.decide.cycle import decide

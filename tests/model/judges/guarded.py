@@ -1,7 +1,5 @@
 """Passes each write of a model's bridge through the guard's own code: none may be refused."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -4,8 +4,6 @@ Nothing here comes from the bridge's view. Its labels only say which secret, fil
 secret was made for.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 The files are parsed here, so nothing depends on the public keys that the bridge stores in labels.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from functools import cache

@@ -3,8 +3,6 @@
 They are checked against the engine's state and the writes that it gets, never against the plan.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable

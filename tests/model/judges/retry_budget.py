@@ -4,8 +4,6 @@ It says nothing of when a try comes. That a try does come is I17, which ``Leased
 ``nobody_is_locked_out``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 HOUR = 3600

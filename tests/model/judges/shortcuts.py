@@ -1,7 +1,5 @@
 """Holds each result that the bridge reuses against the one that it would compute from scratch."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import fields, replace

@@ -1,7 +1,5 @@
 """A record of what happened in a script, for assertions that no exception of a model can disarm."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

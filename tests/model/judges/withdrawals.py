@@ -1,7 +1,5 @@
 """I15: a withdrawn, retired or failed value of a KV secret reaches no further task."""
 
-from __future__ import annotations
-
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.stored.docker_secret import is_extra_file_of_version, read_extra_files

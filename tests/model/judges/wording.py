@@ -1,7 +1,5 @@
 """Checks of what the bridge tells operators after a cycle, by its words alone."""
 
-from __future__ import annotations
-
 import re
 
 from bridge.model.reasons import Reason

@@ -1,7 +1,5 @@
 """An operator who does what ``status`` says: each advised command must be accepted, and work."""
 
-from __future__ import annotations
-
 import re
 import shlex
 

@@ -1,7 +1,5 @@
 """The models with an operator who takes the advice of ``status`` after most steps."""
 
-from __future__ import annotations
-
 from tests.model.harness.runs import step
 from tests.model.models.advice import TakesAdvice
 from tests.model.models.kv_model import Model

@@ -1,7 +1,5 @@
 """The models with aliases, and an unchanged stack that is deployed between all other steps."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.stored.marks import QuarantineCause

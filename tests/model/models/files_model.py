@@ -1,7 +1,5 @@
 """The model with several files and ``on_unchanged: skip``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.configuration.desired import Content, FileFields, Format, Mapping

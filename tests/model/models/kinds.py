@@ -1,7 +1,5 @@
 """Models in which the service ``a`` is a job, a timer or a worker."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, replace
 

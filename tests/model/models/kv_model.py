@@ -1,7 +1,5 @@
 """The model of KV secrets: its steps and its invariants."""
 
-from __future__ import annotations
-
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.plan import Plan

@@ -1,7 +1,5 @@
 """The steps of the model for leased credentials: faults, operators and changes of the servers."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from dataclasses import replace
@@ -220,7 +218,7 @@ class LeasedMachine(Promises):
         def in_vault(what: str, is_done: bool) -> None:
             try:
                 hook(what, is_done)
-            except (AnswerLost, OutOfSequence):
+            except AnswerLost, OutOfSequence:
                 raise VaultUnreachable("no answer") from None
 
         self.swarm.trouble, self.leases.trouble = hook, in_vault

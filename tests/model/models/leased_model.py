@@ -1,7 +1,5 @@
 """The model of leased credentials: its steps and its invariants."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The steps of the model for KV secrets: faults, operators and changes of the servers."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 from typing import cast

@@ -1,7 +1,5 @@
 """The models of KV secrets, with a certificate and its key in two paths."""
 
-from __future__ import annotations
-
 from functools import cache
 
 from bridge.model.stored.requests import RequestCommand

@@ -1,7 +1,5 @@
 """An unchanged stack file that names aliases, and the invariants of its deploys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

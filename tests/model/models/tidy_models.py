@@ -1,7 +1,5 @@
 """The models with aliases, in which an operator removes all that Docker calls unused."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from bridge.errors import SwarmRefused

@@ -1,7 +1,5 @@
 """An application that logs in with its secrets, and the engine's probes of it, in real seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum

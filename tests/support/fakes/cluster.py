@@ -1,7 +1,5 @@
 """The nodes of a swarm in memory and the tasks on them: they start, run, fail and end."""
 
-from __future__ import annotations
-
 from collections import Counter
 from enum import StrEnum
 from math import inf

@@ -1,7 +1,5 @@
 """An engine's HTTP API in memory, as strict as the real one about API versions."""
 
-from __future__ import annotations
-
 import copy
 import json
 import re

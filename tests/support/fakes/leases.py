@@ -3,13 +3,10 @@
 Expiries are applied lazily, at the next call.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TypeVar
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import Custody
@@ -19,8 +16,6 @@ from bridge.servers.vault.leases import IssuedCredential
 from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL
 from bridge.sources.database.source import DatabaseRole
 from tests.support.fakes.store import Clock, Json
-
-_T = TypeVar("_T")
 
 VALID_AFTER = 5.0
 """Seconds for which a user outlives its lease if the database is unreachable at expiry."""
@@ -291,7 +286,7 @@ class FakeLeases:
 
     # --- inside ----------------------------------------------------------------------------------
 
-    def write(self, what: str, act: Callable[[], _T]) -> _T:
+    def write[T](self, what: str, act: Callable[[], T]) -> T:
         """Carry out a write of the bridge, with any injected fault."""
         self.trouble(what, False)
         self.raise_if_away()

@@ -19,8 +19,6 @@ It imitates the engine's own, as far as ``UpdateStatus`` and the tasks show that
 - A replicated job has no updater. Each write of it begins a new iteration.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from math import inf

@@ -1,7 +1,5 @@
 """The choices that a real swarm leaves to chance."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

@@ -3,8 +3,6 @@
 A rotation that fails while the database is away is dropped; the real server may still make it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from bridge.errors import VaultUnreachable

@@ -1,17 +1,14 @@
 """Shared parts of the fakes: the clock, and the objects that a swarm's managers store."""
 
-from __future__ import annotations
-
 import itertools
 import marshal
 from collections import Counter
 from datetime import UTC, datetime
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from bridge.errors import NotFound
 
 Json = dict[str, Any]
-_J = TypeVar("_J")
 
 _NO_SHARED_PARTS = 2
 """The last marshal format that writes shared objects twice instead of referring to them."""
@@ -32,9 +29,9 @@ class Clock:
         return datetime.fromtimestamp(self.now, UTC).isoformat().replace("+00:00", "Z")
 
 
-def copied(value: _J) -> _J:
+def copied[J](value: J) -> J:
     """Deep-copy a JSON value; ``deepcopy`` takes many times as long."""
-    return cast("_J", marshal.loads(frozen(value)))
+    return cast("J", marshal.loads(frozen(value)))
 
 
 def frozen(value: Any) -> bytes:

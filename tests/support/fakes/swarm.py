@@ -3,14 +3,12 @@
 Time passes by ``tick``, a second each.
 """
 
-from __future__ import annotations
-
 import functools
 import marshal
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from bridge.errors import NameTaken, OutOfSequence, SwarmRefused
 from bridge.model.content.payload import Concealed
@@ -30,18 +28,16 @@ from tests.support.fakes.store import (
 _NAME = re.compile(r"[a-zA-Z0-9]([a-zA-Z0-9._-]{0,62}[a-zA-Z0-9])?")
 _MAX_SECRET_BYTES = 512_000
 
-_T = TypeVar("_T")
-
 
 class Crash(BaseException):
     """The bridge is killed here."""
 
 
-def _changes(method: Callable[..., _T]) -> Callable[..., _T]:
+def _changes[T](method: Callable[..., T]) -> Callable[..., T]:
     """Mark a method after which ``contents`` is outdated; the models ask for that very often."""
 
     @functools.wraps(method)
-    def changing(swarm: FakeSwarm, *args: Any, **kwargs: Any) -> _T:
+    def changing(swarm: FakeSwarm, *args: Any, **kwargs: Any) -> T:
         try:
             return method(swarm, *args, **kwargs)
         finally:

@@ -1,7 +1,5 @@
 """A Vault in memory: KV v2 here, its database engine in ``leases``."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Mapping, Sequence
 

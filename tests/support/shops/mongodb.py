@@ -1,7 +1,5 @@
 """The shop on MongoDB, which has views, but neither triggers nor routines."""
 
-from __future__ import annotations
-
 import json
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """The shop on MySQL and on MariaDB."""
 
-from __future__ import annotations
-
 import shutil
 import ssl
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The shop on PostgreSQL."""
 
-from __future__ import annotations
-
 import shutil
 from contextlib import contextmanager
 

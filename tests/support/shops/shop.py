@@ -1,7 +1,5 @@
 """The contract of a shop's database, and the application that uses it."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 import threading

@@ -1,7 +1,5 @@
 """The limits of applying one plan, and the reads that precede removals."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import cast
 

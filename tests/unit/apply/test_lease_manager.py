@@ -1,7 +1,5 @@
 """Only the leader makes irreversible Vault writes, however long its reads took."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

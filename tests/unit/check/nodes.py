@@ -1,7 +1,5 @@
 """Nodes with resources, for the predictions of ``check``."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

@@ -1,7 +1,5 @@
 """The findings of `check` on credential lifetimes, token roles, policies and the engine."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import islice
 from typing import cast

@@ -1,7 +1,5 @@
 """The output of `check` and `policy` for folders that one request can list."""
 
-from __future__ import annotations
-
 from typing import cast
 
 import pytest

@@ -1,7 +1,5 @@
 """`check` names the jobs that hold an alias, and those that a deploy runs again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """`check` and `status NAME` say what the next deploy of a stack restarts, or fails on."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

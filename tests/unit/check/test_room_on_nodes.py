@@ -1,7 +1,5 @@
 """``check`` predicts that no node has room for a new task while the old ones run."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """`check` expects the same takeovers of hand-made secrets as a rollout makes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Option parsing and help of the command line, without a server."""
 
-from __future__ import annotations
-
 import itertools
 from typing import NoReturn
 

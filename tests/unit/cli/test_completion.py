@@ -1,7 +1,5 @@
 """A shell that asks for completions gets names or nothing, never an error."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

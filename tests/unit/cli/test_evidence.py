@@ -1,7 +1,5 @@
 """`vault-bridge evidence` for an auditor who has nothing but the file."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import os

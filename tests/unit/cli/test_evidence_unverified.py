@@ -1,7 +1,5 @@
 """What `evidence` cannot verify is neither whole nor a fault."""
 
-from __future__ import annotations
-
 import base64
 import json
 import lzma

@@ -1,7 +1,5 @@
 """Each command's help has two examples, and all of them parse."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Every logged event is in the table of events, and the options select level and format."""
 
-from __future__ import annotations
-
 import ast
 import io
 import json

@@ -1,7 +1,5 @@
 """`check` validates receivers without sending; `notify --test` sends one message to each."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The operators' commands: their requests, their output, and ``--wait``."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """A small configuration, and the values that tests of loading share."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

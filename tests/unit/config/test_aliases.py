@@ -1,7 +1,5 @@
 """The key ``alias``."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Targets of one service that clash in its containers."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

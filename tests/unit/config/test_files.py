@@ -1,7 +1,5 @@
 """The configuration of a secret with several files."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

@@ -1,7 +1,5 @@
 """A configuration of several files loads as one, and each error names its own file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

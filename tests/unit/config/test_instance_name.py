@@ -1,7 +1,5 @@
 """The health check's quick scan finds the instance name that a full load finds, or none."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The sections `leased` and `pki`: their errors, and the resulting policy."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

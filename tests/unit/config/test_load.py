@@ -1,7 +1,5 @@
 """Loading the configuration file: accepted values, errors and their messages."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The cost of loading a file grows linearly with its size; no time is measured."""
 
-from __future__ import annotations
-
 import tracemalloc
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``kind`` and ``on_finished_job``, below a secret and below ``rollout``."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.config import load

@@ -1,7 +1,5 @@
 """Harmless spellings are accepted; others are refused with a remedy."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

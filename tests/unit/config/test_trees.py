@@ -1,7 +1,5 @@
 """How trees are written in the configuration."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Each variable of `vault` and `bao` is followed, or named as ignored, by each kind of command."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 from click.testing import CliRunner

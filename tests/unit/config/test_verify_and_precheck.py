@@ -1,7 +1,5 @@
 """How `verify` and `precheck` are read."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The YAML reader agrees with PyYAML's loader, knows the lines, and keeps its limits."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any
@@ -104,7 +102,7 @@ def test_any_text_is_refused_or_read_as_pyyaml_reads_it(text: str) -> None:
     try:
         source = parse_yaml_text("f", text)
         expected = yaml.load(text, yaml.CSafeLoader)
-    except (ConfigError, yaml.YAMLError):
+    except ConfigError, yaml.YAMLError:
         return
     assert source.problems or source.data == (expected or {})
 

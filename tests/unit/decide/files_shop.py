@@ -1,7 +1,5 @@
 """A secret of several files, with the whole bridge on servers in memory."""
 
-from __future__ import annotations
-
 from bridge.decide.status.advice import advice_steps_for
 from bridge.model.advice.sentences import format_steps
 from bridge.model.configuration.desired import (

@@ -3,8 +3,6 @@
 Bytes are counted, and compared with the length of the engine's own lists.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import tracemalloc

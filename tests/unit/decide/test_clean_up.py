@@ -1,7 +1,5 @@
 """An operator removes all that Docker calls unused, with the whole bridge on servers in memory."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

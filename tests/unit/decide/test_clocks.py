@@ -1,7 +1,5 @@
 """A wall clock that is set changes no span of seconds, in either direction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Several files and skipped services, while the configuration or the swarm change."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A mark in which an earlier release has stored a part of a value is rewritten (I6)."""
 
-from __future__ import annotations
-
 from bridge.model.cycle.actions import Annotate
 from bridge.model.stored.marks import Quarantine, QuarantineCause, labels_with_engine_errors_masked
 from bridge.model.versions.labels import QUARANTINE

@@ -1,7 +1,5 @@
 """A file that only a job, or a service at 0, takes reaches the alias, and is proved from there."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Records of several days, and the auditor's page for them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.evidence.chain import ChainFault, ChainVerdict

@@ -1,7 +1,5 @@
 """Records that are linked into a chain."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.evidence.chain import chain_head_after, next_record

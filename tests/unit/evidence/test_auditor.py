@@ -1,7 +1,5 @@
 """The auditor writes each record before the next action, and the head once per cycle."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import lzma

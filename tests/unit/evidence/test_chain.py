@@ -1,7 +1,5 @@
 """Any tampering with a chain of records is detected, and its first wrong line is named."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

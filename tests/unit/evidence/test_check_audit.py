@@ -1,7 +1,5 @@
 """``check`` reports whether evidence could be written and signed, without doing either."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast

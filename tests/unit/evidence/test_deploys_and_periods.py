@@ -1,7 +1,5 @@
 """The auditor's page for a version that came with a deploy, and for a time without records."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Others' changes to services are recorded, so the report shows every overlap of two versions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from itertools import count

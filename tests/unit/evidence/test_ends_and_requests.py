@@ -1,7 +1,5 @@
 """The evidence names who requested a credential or its revocation, from plan to record."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """After a loss of the chain's head, the evidence claims no more than it can prove."""
 
-from __future__ import annotations
-
 import base64
 import json
 import random

@@ -1,7 +1,5 @@
 """Each action becomes a record that names its subject, and contains nothing secret."""
 
-from __future__ import annotations
-
 import json
 from itertools import pairwise
 from typing import Any

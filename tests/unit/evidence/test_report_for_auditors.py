@@ -1,7 +1,5 @@
 """The auditor's page: ages against the policy, requesters, both-valid windows and failures."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

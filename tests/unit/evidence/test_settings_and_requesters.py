@@ -1,7 +1,5 @@
 """The surroundings of evidence: configuration, policy, requesters, and the hold it causes."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

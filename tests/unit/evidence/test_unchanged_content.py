@@ -1,7 +1,5 @@
 """A version with unchanged content is no rotation, in records, report, notifications and page."""
 
-from __future__ import annotations
-
 import csv
 
 from bridge.evidence.records import RecordAuthor, records_of_outcome

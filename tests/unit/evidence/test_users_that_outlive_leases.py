@@ -1,7 +1,5 @@
 """The records never show the end of a lease as the end of a user that has outlived it."""
 
-from __future__ import annotations
-
 from bridge.decide.credentials.stage import lease_action
 from bridge.evidence.records import credential_validity_fields, leases_failing_revocation
 from bridge.model.cycle.actions import Annotate, CredentialStep, MintGeneration

@@ -1,7 +1,5 @@
 """An overlap is open until its end was seen, and only a replacement is a rotation."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Records of a rotation, a failure and a revocation."""
 
-from __future__ import annotations
-
 from tests.support.builders import (
     desired_of,
     leased,

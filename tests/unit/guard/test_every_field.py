@@ -1,7 +1,5 @@
 """The guard does not know the fields of `files: all`, so it limits their names and number."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Which hand-made names of an entry `adopt` finds, and which of them the guard lets go."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

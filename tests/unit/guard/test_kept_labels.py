@@ -1,7 +1,5 @@
 """The guard lets a bridge keep the labels that others put on an alias, and invent none."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The guard refuses the same new secrets of trees as if it counted them all each time."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The fields that the guard shows must lead the bridge to the decisions of the real socket."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Each limit of the guard has room for the largest value that a bridge writes on 100 nodes."""
 
-from __future__ import annotations
-
 import base64
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Only plain renewals of the leader's lease are summed up."""
 
-from __future__ import annotations
-
 import io
 from dataclasses import replace
 

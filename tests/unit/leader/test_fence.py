@@ -1,7 +1,5 @@
 """Whether a bridge may act, depending on the answers of the leader's lease."""
 
-from __future__ import annotations
-
 from typing import cast
 
 import pytest

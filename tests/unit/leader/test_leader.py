@@ -1,7 +1,5 @@
 """The leader's lease: one at a time, whatever stops, is cut off, or wakes up late."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 from pathlib import Path

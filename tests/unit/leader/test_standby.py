@@ -1,7 +1,5 @@
 """A standby checks that it can log in, and reports itself unfit if a restart would help."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """The expiry of the bridge's own credential stays known while Vault briefly does not answer."""
 
-from __future__ import annotations
-
 from contextlib import closing, nullcontext
 from typing import cast
 

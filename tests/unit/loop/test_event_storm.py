@@ -1,7 +1,5 @@
 """An event storm does not make the loop spin: the number of cycles stays bounded."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Single cycles over in-memory servers: their reads, their actions and their memory."""
 
-from __future__ import annotations
-
 import json
 import sys
 from io import StringIO

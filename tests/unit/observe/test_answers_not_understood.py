@@ -1,7 +1,5 @@
 """I8: an answer that is not understood blocks only the secrets that it may concern."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterator
 from types import SimpleNamespace

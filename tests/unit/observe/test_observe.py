@@ -1,7 +1,5 @@
 """Reads of the servers: a path that fails or hangs blocks no other (I8)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from types import SimpleNamespace
 from typing import Any, cast

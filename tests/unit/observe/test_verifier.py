@@ -1,7 +1,5 @@
 """Services are verified in the background, and their output is never kept."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Matching hand-made Docker secrets with versions in Vault."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, cast
 
 from bridge.model.content.payload import Concealed

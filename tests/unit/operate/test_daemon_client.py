@@ -1,7 +1,5 @@
 """A command plans with a local bridge's snapshot, if that comes from the same Vault."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A burst of requests does not hide those that have had no effect."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.stored.vault_requests import OLD_ANSWER_SECONDS, RequestAnswer, RequestLog

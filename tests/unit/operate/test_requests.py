@@ -1,7 +1,5 @@
 """The replies to operators' requests, which follow from the swarm's state."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Messages are delivered in the background, so a hanging or failing delivery holds nothing up."""
 
-from __future__ import annotations
-
 import queue
 import threading
 from collections.abc import Iterator

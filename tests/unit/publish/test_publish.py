@@ -1,7 +1,5 @@
 """Each cycle is passed to all sinks, and a failing one affects neither the others nor the cycle."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The HTTP server answers despite slow clients, and shows nothing without the token."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

@@ -1,7 +1,5 @@
 """Held and paused secrets, as the status in Vault has them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.cycle.conditions import Condition

@@ -1,7 +1,5 @@
 """Findings are ordered by level and wrapped, but text to copy stays on one line."""
 
-from __future__ import annotations
-
 import io
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A service that keeps a hand-made Docker secret may have the former value, in every output."""
 
-from __future__ import annotations
-
 import io
 from dataclasses import replace
 

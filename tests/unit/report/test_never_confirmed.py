@@ -1,7 +1,5 @@
 """No output of ``status NAME`` calls a version unused that has worked nowhere."""
 
-from __future__ import annotations
-
 from bridge.report.status.one_secret import secret_details_json
 from tests.unit.decide.rollout.exit_scenes import Exiting
 

@@ -1,7 +1,5 @@
 """A secret has one next step, from its innermost cause, for each reader."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """All outputs agree on what became of a version, and on whether the former one is unused."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

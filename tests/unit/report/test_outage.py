@@ -1,7 +1,5 @@
 """An outage of the swarm is reported with its deadline, and restarts no bridge that renews."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

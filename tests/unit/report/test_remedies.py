@@ -1,7 +1,5 @@
 """The remedy for a reason fits the secret's source type."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A swarm, its documents in Vault, and what `wait` makes of them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.cli.wait.follow import result_as_json

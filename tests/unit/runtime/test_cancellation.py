@@ -1,7 +1,5 @@
 """Cancellation abandons reads at once and gives writes a grace period."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The clock advances with the boot clock, and detects only steps of the wall clock."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.runtime.clock import MIN_CLOCK_STEP, Clock

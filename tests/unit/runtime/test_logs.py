@@ -1,7 +1,5 @@
 """Logging survives write errors, and its text format is readable."""
 
-from __future__ import annotations
-
 import errno
 import io
 import logging

@@ -1,7 +1,5 @@
 """A bridge's host name, and its refusal of new privileges."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A wakeup that a signal handler may send."""
 
-from __future__ import annotations
-
 import signal
 import threading
 import time

@@ -3,8 +3,6 @@
 Seen on MariaDB 10.11; the numbers of MySQL are those of its documentation.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pymysql

@@ -1,7 +1,5 @@
 """Conditional replacement of a state label that an operator may have changed meanwhile."""
 
-from __future__ import annotations
-
 from typing import cast
 
 import pytest

@@ -1,7 +1,5 @@
 """An answer that repeats a value is masked by the client that gets it (I6)."""
 
-from __future__ import annotations
-
 import base64
 import io
 import json

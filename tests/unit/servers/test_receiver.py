@@ -1,7 +1,5 @@
 """Messages arrive at a real SMTP server and a real webhook, and no URL is disclosed."""
 
-from __future__ import annotations
-
 import io
 import re
 import traceback

@@ -1,7 +1,5 @@
 """The repeated `precheck`: only a confirmed refusal counts."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import replace
 

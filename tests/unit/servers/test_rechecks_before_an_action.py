@@ -1,7 +1,5 @@
 """Preconditions that are checked again immediately before an action."""
 
-from __future__ import annotations
-
 from typing import cast
 
 from bridge.apply.actions import Applier

@@ -1,7 +1,5 @@
 """Counts the engine requests that rolling many services to one version takes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, cast
 

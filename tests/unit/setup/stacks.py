@@ -1,7 +1,5 @@
 """Stack files for ``render``."""
 
-from __future__ import annotations
-
 from bridge.config.yaml_file import YamlDocument
 from bridge.setup.stack_file import Stack
 

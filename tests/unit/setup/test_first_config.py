@@ -1,7 +1,5 @@
 """The configuration that `init` writes parses as intended, and the stack uses the same names."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Conversion of a Compose file's secrets into configuration entries."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

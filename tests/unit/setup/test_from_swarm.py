@@ -1,7 +1,5 @@
 """The entries that ``config convert`` writes for running services."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.errors import ConfigProblem

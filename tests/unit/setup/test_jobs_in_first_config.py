@@ -1,7 +1,5 @@
 """`init` writes `on_finished_job: scale_to_zero`, with a comment, and `config convert` does not."""
 
-from __future__ import annotations
-
 from click.testing import CliRunner
 
 from bridge.cli import cli

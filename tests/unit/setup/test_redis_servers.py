@@ -1,7 +1,5 @@
 """``config convert`` warns of a Redis that shares its only password with its clients."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 from click.testing import CliRunner

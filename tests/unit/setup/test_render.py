@@ -1,7 +1,5 @@
 """Names for stack files."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

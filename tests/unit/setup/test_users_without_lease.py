@@ -1,7 +1,5 @@
 """The script of ``database setup`` matches users to leases, of which it knows only the times."""
 
-from __future__ import annotations
-
 import subprocess
 from importlib import resources
 

@@ -1,7 +1,5 @@
 """`init` turns the guess at workers off."""
 
-from __future__ import annotations
-
 from bridge.config import load
 from bridge.setup.first_config import Answers, config_text
 

@@ -1,7 +1,5 @@
 """Surviving a wrong value takes two replicas and a delay."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

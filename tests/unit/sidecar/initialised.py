@@ -1,7 +1,5 @@
 """An `init` that needs no swarm."""
 
-from __future__ import annotations
-
 from click.testing import CliRunner
 
 from bridge.cli import cli

@@ -1,7 +1,5 @@
 """The note about files that were edited and not deployed."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -3,8 +3,6 @@
 ``haproxy_stack.yml`` is what `init --publish 8443` of release 0.10.0 wrote.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

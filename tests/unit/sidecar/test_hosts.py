@@ -1,7 +1,5 @@
 """Image pins, confined engines, stale folders, and the launcher's exit codes."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

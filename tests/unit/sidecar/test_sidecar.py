@@ -1,7 +1,5 @@
 """The launcher, and the parts of `init` and `deploy` that need no swarm."""
 
-from __future__ import annotations
-
 import os
 import socket
 import stat

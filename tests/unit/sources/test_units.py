@@ -1,7 +1,5 @@
 """Grouping sources into units, and falling back to single reads."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

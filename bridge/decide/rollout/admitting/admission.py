@@ -8,8 +8,6 @@ rules then choose among the changes that passed, because one update carries them
 ``exemptions.EXEMPTIONS`` lists the urgent changes that a gate or rule does not hold.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from math import inf

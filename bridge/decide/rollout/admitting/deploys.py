@@ -6,8 +6,6 @@ still holds `db_v1`. The bridge leaves `api` there while the other services prov
 the next deploy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from

@@ -1,7 +1,5 @@
 """The admission gates: each checks one change by itself, and returns a hold or None."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

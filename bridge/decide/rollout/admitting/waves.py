@@ -12,8 +12,6 @@ Even without waves, a job gets a candidate after the servers. A job's update sta
 would try the version, so a bad value would make the job's next run fail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ ordinary rollout, and gives the verdict.
 A job's failure counts against a version only if the job uses a file that no server uses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context

@@ -5,8 +5,6 @@ has baked on it, `tls_v2` is *partly proved*, because no rollout can prove more.
 becomes good, only when a task has worked with the second file too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bridge.decide.context import Context

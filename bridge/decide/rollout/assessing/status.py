@@ -12,8 +12,6 @@ the version. Each cycle asks, in this order:
 Nothing is sent from here: findings and labels are added to the ``ServiceRollout``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import chain

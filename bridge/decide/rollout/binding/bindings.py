@@ -3,8 +3,6 @@
 References are matched by id and labels, never by prefix: ``db_vpn`` is not a version of ``db``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 

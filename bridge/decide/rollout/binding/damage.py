@@ -4,8 +4,6 @@ Say that a deploy of an old stack file gives `api` the retired `db_v1` while `db
 approval. The spec is damaged, and the last good version, `db_v2`, can repair it without waiting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from enum import Enum, auto

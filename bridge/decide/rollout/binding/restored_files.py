@@ -1,7 +1,5 @@
 """Advice for a secret that deploys keep removing from a service, and the bridge keeps restoring."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ A retired or expired credential is never a rollback target, nor is a version tha
 declared unused (I15).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any

@@ -6,8 +6,6 @@
 - A *block* says that the new tasks could not start. The rollout is retried with backoff.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -8,8 +8,6 @@ down, and the password of `db_v1` may be revoked by the time it is back. So:
 - Once `api` has stayed up on `db_v1`, an ordinary try of `db_v2` gives the verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import inf

@@ -6,8 +6,6 @@ rolled back, the update has failed and gets a verdict. If an operator ran `docke
 on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bridge.decide.rollout.judging import records

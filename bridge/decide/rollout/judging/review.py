@@ -10,8 +10,6 @@ sets it aside, and `api` is rolled back to `db_v1`. The new tasks on `db_v1` the
 A task from before the failure proves nothing, since it may live on its open connections.
 """
 
-from __future__ import annotations
-
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records, recovery
 from bridge.decide.rollout.service import ServiceRollout

@@ -17,8 +17,6 @@ version is *proven* once all its services have stayed up on it. ``review.py`` re
 module does not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

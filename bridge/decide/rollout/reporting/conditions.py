@@ -1,7 +1,5 @@
 """The findings on a service that do not come from an open rollout."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.decide.rollout.binding.bindings import Binding

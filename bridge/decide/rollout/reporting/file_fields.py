@@ -5,8 +5,6 @@ differs from the configuration. It is refused once Swarm rolls back one of its u
 is good, so nothing else would stop the retries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

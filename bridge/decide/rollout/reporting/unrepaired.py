@@ -1,7 +1,5 @@
 """Holds and reports for a service that stays broken, because the change that it needs is held."""
 
-from __future__ import annotations
-
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.binding.damage import SpecDamage
 from bridge.decide.rollout.service import ServiceRollout

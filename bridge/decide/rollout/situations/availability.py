@@ -22,8 +22,6 @@ tries come in between. The tasks could not show how the outage began: a crash lo
 last healthy task out of Swarm's history.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import pairwise

@@ -5,8 +5,6 @@ still run the former image. Any further update would resume it, and replace thos
 a new password for `api` is held.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from math import inf
 

@@ -4,8 +4,6 @@ Unlike other holds, this one applies to rollbacks, repairs and leaked credential
 the service like any other update, and lost data weighs more than their delay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bridge.decide.rollout.binding.bindings import Binding

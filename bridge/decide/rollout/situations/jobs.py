@@ -12,8 +12,6 @@ has written the job since it was found finished, because any write may have star
 and a ``--force`` gets it back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 

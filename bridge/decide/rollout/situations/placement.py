@@ -5,8 +5,6 @@ running task, and start no other. So `api` keeps its version, and the new versio
 without it.
 """
 
-from __future__ import annotations
-
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.model.cycle.conditions import Hold

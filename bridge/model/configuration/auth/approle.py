@@ -1,7 +1,5 @@
 """Vault's AppRole method."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Vault's JWT method."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar

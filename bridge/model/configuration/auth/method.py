@@ -3,8 +3,6 @@
 A method only describes the login. ``servers.vault`` reads the files and logs in.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A token that another program keeps in a file."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """`init --apply`: its writes, its comparisons with Vault, and its clean-up after errors."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from pathlib import Path
 from typing import cast

@@ -1,7 +1,5 @@
 """`vault-bridge init`, as far as it needs no server."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`wait` finds its server and token as `vault` and `bao` do, and keeps their tokens apart."""
 
-from __future__ import annotations
-
 import click
 import pytest
 

@@ -1,7 +1,5 @@
 """A stack file that names aliases, with the whole bridge on servers in memory."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 from bridge.model.configuration.desired import (

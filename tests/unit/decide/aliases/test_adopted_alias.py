@@ -1,7 +1,5 @@
 """The first switch of an adopted alias, whose removal leaves no version with its value."""
 
-from __future__ import annotations
-
 from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.harness.status import Status
 from tests.unit.decide.aliases.stack import Stack

@@ -1,7 +1,5 @@
 """Aliases, with the whole bridge on servers in memory and a stack file that never changes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Deploys that name a retired version, and releases that Swarm rolls back on one."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

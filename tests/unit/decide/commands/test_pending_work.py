@@ -1,7 +1,5 @@
 """The work that ``--wait`` waits for after an operator's command."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """`rotate --wait=ended` ends for a credential that no service uses, and so never becomes good."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

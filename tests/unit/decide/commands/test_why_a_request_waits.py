@@ -1,7 +1,5 @@
 """The reasons why the leader has not carried out an operator's request."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Certificates as generations, and their sources."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Static roles that Vault rotates on a schedule."""
 
-from __future__ import annotations
-
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import StaticDocument, StaticRole
 from tests.support.builders import (

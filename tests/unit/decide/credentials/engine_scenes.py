@@ -1,7 +1,5 @@
 """A leased source of an engine other than a database's."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.sources.leased.source import LeasedPath

@@ -1,7 +1,5 @@
 """Versions whose lease a pipeline has written to KV."""
 
-from __future__ import annotations
-
 from bridge.model.configuration.desired import Content, Format, KvLease
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import lease_labels

@@ -1,7 +1,5 @@
 """The real cycle on fake servers, with a credential to revoke."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.decide.cycle import decide

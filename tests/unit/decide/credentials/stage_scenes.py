@@ -1,7 +1,5 @@
 """Generations of a leased credential, and the plans that issue the next."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

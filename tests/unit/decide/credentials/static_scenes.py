@@ -1,7 +1,5 @@
 """Static roles and their passwords, as inputs of a decision."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

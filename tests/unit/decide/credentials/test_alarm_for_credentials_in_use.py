@@ -1,7 +1,5 @@
 """The alarm follows the credentials in use, whatever the configuration and Vault say."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Leases of engines that report no limits, renew nothing, or need a delay."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

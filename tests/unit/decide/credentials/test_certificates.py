@@ -1,7 +1,5 @@
 """Certificates: renewed before their expiry, and revoked only on request."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

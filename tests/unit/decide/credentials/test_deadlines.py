@@ -1,7 +1,5 @@
 """Scheduled static roles, and the alarm for services that stay on an expiring credential."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.reasons import Reason, State

@@ -1,7 +1,5 @@
 """The conditions that delay the next generation of a credential."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.cycle.actions import MintGeneration

@@ -1,7 +1,5 @@
 """Several leased credentials at once, and the labels of a generation."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Credentials that no longer work although Vault has them, and those that Vault cannot shorten."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

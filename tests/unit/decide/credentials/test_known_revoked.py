@@ -1,7 +1,5 @@
 """No output calls a credential invalid before that is known; the real cycle runs on fakes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

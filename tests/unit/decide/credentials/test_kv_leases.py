@@ -1,7 +1,5 @@
 """Leases in the versions of a KV path, which only their pipeline can issue."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The last credential that worked stays valid until a successor is confirmed (I4)."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.decide.commands.pending_work import pending_revocations

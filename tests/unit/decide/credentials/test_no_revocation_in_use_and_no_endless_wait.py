@@ -1,7 +1,5 @@
 """Leased credentials in edge cases: none in use may be revoked, and nothing may wait for ever."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Users that Vault would leave behind, and renewals in doubt; the real cycle runs on fakes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Without the swarm, leases in use are renewed, and nothing else is done."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

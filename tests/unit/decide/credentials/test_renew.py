@@ -1,7 +1,5 @@
 """Each lease is renewed, revoked, or left untouched."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any

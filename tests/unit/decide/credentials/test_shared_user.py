@@ -1,7 +1,5 @@
 """Two credentials of one secret that have the same database user."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Secrets that each take a part of a credential, and the values of an engine's answer."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.decide.credentials.split import holds_for_fields_split_across_secrets

@@ -1,7 +1,5 @@
 """Issuing a new generation of a leased credential, and choosing the usable ones."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Passwords of static roles, which are taken in turn."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A revocation that is due either happens or is reported; the real cycle runs on fake servers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A swarm whose services mount single fields of a path with `files: all`."""
 
-from __future__ import annotations
-
 from bridge.decide.commands.selection import SecretSelection
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (

@@ -1,7 +1,5 @@
 """With `files: all`, each field of a path is a file, and nobody lists them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import Mock
 

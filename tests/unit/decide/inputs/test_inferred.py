@@ -1,7 +1,5 @@
 """Vault's state as inferred from the swarm, for commands that do not query Vault."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

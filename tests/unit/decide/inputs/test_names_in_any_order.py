@@ -1,7 +1,5 @@
 """Whatever paths are written, in any order, no Docker name misleads."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

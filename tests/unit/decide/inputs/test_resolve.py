@@ -1,7 +1,5 @@
 """Services that request a secret by label get it if granted, and hold up nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

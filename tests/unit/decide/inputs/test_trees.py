@@ -1,7 +1,5 @@
 """The paths below a prefix become named secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A tree of paths below a prefix."""
 
-from __future__ import annotations
-
 from bridge.model.configuration.desired import Content, Format, Tree
 from bridge.sources.kv.source import KvPrefix
 

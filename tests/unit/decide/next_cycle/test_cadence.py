@@ -1,7 +1,5 @@
 """The delay before the next cycle."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,9 +1,6 @@
 """How long ``sync`` waits for unread paths before it decides."""
 
-from __future__ import annotations
-
 from dataclasses import replace
-from unittest.mock import sentinel
 
 import pytest
 
@@ -29,8 +26,8 @@ def test_the_pause_is_as_long_as_the_rate_limit_needs() -> None:
 @pytest.mark.parametrize(
     "work",
     [
-        {"operator_requests": {"db": sentinel.request}},
-        {"reads": {"id": sentinel.read}},
+        {"operator_requests": {"db": sentinel("request")}},
+        {"reads": {"id": sentinel("read")}},
         {"secrets": ()},
     ],
     ids=["a request", "a command's read", "nothing is mirrored"],

@@ -1,7 +1,5 @@
 """The memory between cycles, and the backoff of failed actions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.decide.cycle import decide

@@ -1,7 +1,5 @@
 """Forecasts: the rollouts that follow a creation, the remaining holds, and omitted actions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

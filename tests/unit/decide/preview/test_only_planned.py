@@ -1,7 +1,5 @@
 """A reviewed plan file allows some actions, and the others are held."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

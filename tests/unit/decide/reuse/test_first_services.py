@@ -1,7 +1,5 @@
 """``start_with_one`` in whole cycles. ``shortcuts`` holds each plan against the full one."""
 
-from __future__ import annotations
-
 from bridge.model.configuration.desired import Desired, FileFields
 from bridge.model.reasons import State
 from bridge.sources.kv.source import KvPath

@@ -1,7 +1,5 @@
 """The work of a cycle follows the changes. ``shortcuts`` holds each plan against the full one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Services that have an unproven version."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.model.cycle.actions import RollService

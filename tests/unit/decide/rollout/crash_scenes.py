@@ -1,7 +1,5 @@
 """Tasks that fail on a good version."""
 
-from __future__ import annotations
-
 from bridge.model.swarm.service import Task
 from tests.support.builders import (
     NOW,

@@ -1,7 +1,5 @@
 """A server that begins to exit with 0."""
 
-from __future__ import annotations
-
 from bridge.check.service_settings import check_for_unknown_service_kind
 from bridge.model.configuration.desired import (
     ServiceRule,

@@ -1,7 +1,5 @@
 """Jobs, as inputs of a decision."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.cycle.actions import Annotate

@@ -1,7 +1,5 @@
 """A stack whose specs can be broken, with the whole bridge on servers in memory."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.decide.status.advice import advice_steps_for

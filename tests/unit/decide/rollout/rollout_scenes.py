@@ -1,7 +1,5 @@
 """The marks of a rollout, and the updates in a plan."""
 
-from __future__ import annotations
-
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.stored.marks import RollRecord

@@ -1,7 +1,5 @@
 """Exits with 0 withhold a version's confirmation, and nothing else."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

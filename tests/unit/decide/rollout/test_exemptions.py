@@ -1,7 +1,5 @@
 """Every cell of the design page's table says what the gates let pass."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """``start_with_one``: one service at a time gets a version, until one has finished its update."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The order of updates after a service has failed."""
 
-from __future__ import annotations
-
 from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State

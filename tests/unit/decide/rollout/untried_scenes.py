@@ -1,7 +1,5 @@
 """The marks of a service that got a version while it was scaled to 0."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.model.stored.marks import RollRecord

@@ -1,7 +1,5 @@
 """A rolled service that awaits its verdict."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.model.stored.marks import RollRecord

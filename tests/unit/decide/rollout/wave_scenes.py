@@ -1,7 +1,5 @@
 """Services of a wave, during and after their rollout."""
 
-from __future__ import annotations
-
 from bridge.model.stored.marks import RollRecord
 from tests.support.builders import (
     reference,

@@ -1,7 +1,5 @@
 """An update that hangs on a dead node."""
 
-from __future__ import annotations
-
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import ROLL

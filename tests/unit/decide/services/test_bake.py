@@ -1,7 +1,5 @@
 """The bake overlaps the service's ``monitor``, and ends no sooner than Swarm's update."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The error that is reported for failed tasks."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.decide.services.progress import CLEAN_EXIT_MESSAGE, latest_task_error, progress_of

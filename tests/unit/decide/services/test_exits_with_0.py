@@ -1,7 +1,5 @@
 """Exit code 0 is weak evidence: timers, workers with varying runs, and a configured ``kind``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Matching a mapping's entries to a service's references, and detecting conflicts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """An updater that hangs on a dead node is woken once, and the version is not blamed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any

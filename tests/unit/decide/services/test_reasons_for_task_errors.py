@@ -1,7 +1,5 @@
 """The errors that Swarm and the engine put on a task lead to the right reason and remedy."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.decide.services.unstarted import reason_for_task_start_error, steps_for_scheduler_error

@@ -1,7 +1,5 @@
 """The measured start of a task, from which the alarm for a late start follows."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.errors import Exit

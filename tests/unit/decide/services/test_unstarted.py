@@ -1,7 +1,5 @@
 """A rollout whose tasks never start blames no version, and is retried."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any

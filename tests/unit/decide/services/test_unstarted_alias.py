@@ -1,7 +1,5 @@
 """A blocked rollout is not rolled back to an adopted alias that a switch has removed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.cycle.actions import RollService

@@ -1,7 +1,5 @@
 """When a service is verified, and what follows from the result."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Exits that are no evidence against a version: a worker's, and those of a lost machine."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Rollouts whose tasks never start."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.model.cycle.actions import Annotate

@@ -1,7 +1,5 @@
 """Services whose tasks exit and are started again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.decide.next_cycle.remember import next_memory

@@ -1,7 +1,5 @@
 """Each reason has its traits and its steps, and a secret gets only the steps that help it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A command that does not query Vault gives the leader's steps for the leader's hold."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The leader's failures, as seen by processes that have not met them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The task counts and the time of the last change in a service's condition."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

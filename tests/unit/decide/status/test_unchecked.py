@@ -1,7 +1,5 @@
 """A command learns from the leader's lease which credentials `precheck` does not watch."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

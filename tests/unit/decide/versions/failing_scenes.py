@@ -1,7 +1,5 @@
 """Tasks that end after their service's bake."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.model.stored.marks import RollRecord

@@ -1,7 +1,5 @@
 """Hand-made Docker secrets become versions, and no service is rolled by that."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An adoption spares a forgotten service its restart, and undoes nobody's update."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

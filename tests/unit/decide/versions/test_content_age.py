@@ -1,7 +1,5 @@
 """Age belongs to the content: some versions restart it, and others are marked as unchanged."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Services that fail on a version after their bake, before the version is good."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

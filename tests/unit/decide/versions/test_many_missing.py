@@ -1,7 +1,5 @@
 """Many secrets that are missing in Vault at once give one hold, and nothing is removed."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.cycle.actions import RemoveSecret

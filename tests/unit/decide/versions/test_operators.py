@@ -1,7 +1,5 @@
 """Operators' requests set or drop marks, and the usual rules decide what follows."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Secrets that are overdue for rotation, and their notices."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.configuration.desired import Desired

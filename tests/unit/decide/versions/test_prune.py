@@ -1,7 +1,5 @@
 """Pruning removes only the versions that nothing can need."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

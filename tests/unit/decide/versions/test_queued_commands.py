@@ -1,7 +1,5 @@
 """A new command replaces or joins one that is still pending."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.decide.versions.commands import cancelled_commands, merge_with_pending

@@ -1,7 +1,5 @@
 """An adoption that the guard refuses holds nothing, and is tried again when it may succeed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

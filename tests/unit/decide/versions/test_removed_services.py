@@ -1,7 +1,5 @@
 """The marks and records of removed services."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Changed content is reported, and takes effect with the next version or with ``resync``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

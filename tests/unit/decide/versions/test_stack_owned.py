@@ -1,7 +1,5 @@
 """A Docker secret that a stack made from a `file:` leaves that stack when the bridge owns it."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.cycle.actions import Annotate

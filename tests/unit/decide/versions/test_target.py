@@ -1,7 +1,5 @@
 """The version that a secret should have."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Any

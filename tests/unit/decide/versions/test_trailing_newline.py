@@ -1,7 +1,5 @@
 """A value with another trailing newline is rolled out, but is the same credential."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import permutations
 

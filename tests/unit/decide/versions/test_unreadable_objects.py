@@ -1,7 +1,5 @@
 """I8: an unreadable object holds up only what it may concern."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The evidence that lets an older version be declared unused."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

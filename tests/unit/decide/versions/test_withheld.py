@@ -1,7 +1,5 @@
 """I15: a deleted, destroyed, retired or failed version reaches no further task."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """I15: one table says for each purpose whether a version may reach a task."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

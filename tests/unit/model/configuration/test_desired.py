@@ -1,7 +1,5 @@
 """The Vault sources that a configuration reads."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.configuration.desired import Content, Format, KvLease

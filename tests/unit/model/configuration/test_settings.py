@@ -1,7 +1,5 @@
 """Each instance has names of its own in Vault, also by the names of its other policies."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from pathlib import Path
 

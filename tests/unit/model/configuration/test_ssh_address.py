@@ -1,7 +1,5 @@
 """The ssh address of an engine, in the form that Docker's own commands accept."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.configuration.settings import SshAddress

@@ -1,7 +1,5 @@
 """Reference parsers read each format back as the original value."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import io

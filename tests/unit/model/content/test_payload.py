@@ -1,7 +1,5 @@
 """The fields of a Vault version become the bytes of a Docker secret."""
 
-from __future__ import annotations
-
 import copy
 import json
 import pickle

@@ -1,7 +1,5 @@
 """The summaries of actions in plans, logs and `status`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A step of the wall clock shifts every remembered time by the same amount."""
 
-from __future__ import annotations
-
 from dataclasses import fields, is_dataclass
 from typing import Any
 

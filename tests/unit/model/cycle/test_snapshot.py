@@ -1,7 +1,5 @@
 """A local command reads back the Vault snapshot that a running bridge writes."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A bridge is unhealthy only if a restart helps, and its health message gives the reason."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Sequence

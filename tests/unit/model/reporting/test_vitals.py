@@ -1,7 +1,5 @@
 """The report of `vault-bridge health` on a running bridge, and whether a restart would help."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.reasons import Reason

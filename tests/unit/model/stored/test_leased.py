@@ -1,7 +1,5 @@
 """The lease that a Docker secret names, and whether the bridge may touch it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

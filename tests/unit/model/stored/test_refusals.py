@@ -1,7 +1,5 @@
 """A refusal survives a round trip through its label."""
 
-from __future__ import annotations
-
 from bridge.model.reasons import Reason
 from bridge.model.stored.refusals import RefusedWrite
 

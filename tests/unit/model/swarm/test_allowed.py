@@ -1,7 +1,5 @@
 """The references that a bridge may give a service."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The list of rights matches the bridge's engine calls exactly."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Which objects of a swarm are linked, so that a change of one may affect the others."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """Engine 29 prints nameservers in their canonical form, and earlier ones as they were written."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 

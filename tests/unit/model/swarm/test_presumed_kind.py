@@ -1,7 +1,5 @@
 """Each cell of the rule for a service's kind."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from math import inf
 

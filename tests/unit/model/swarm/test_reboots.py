@@ -1,7 +1,5 @@
 """Exit code 255 means a lost machine only with a sign that no crash gives."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The labels by which services request secrets, and the grants that permit them."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.configuration.desired import FileFields, Grant, may_request_secret_by_label

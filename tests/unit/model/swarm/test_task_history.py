@@ -1,7 +1,5 @@
 """The outcomes of tasks, and the questions that their history answers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The facts that are derived from one read of the swarm."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.stored.leased import lease_labels

@@ -1,7 +1,5 @@
 """Server errors are masked, but still give their cause (I6)."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

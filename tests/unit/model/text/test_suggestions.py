@@ -1,7 +1,5 @@
 """Suggestions for misspelt names."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.text.suggestions import closest_name, same_name_respelled

@@ -1,7 +1,5 @@
 """Times as Vault and the engine write them."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A Docker secret's labels survive a round trip, and damaged ones are ignored."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

@@ -1,7 +1,5 @@
 """Valid secret names, and the Docker secret names of their versions."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

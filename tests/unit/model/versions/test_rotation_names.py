@@ -1,7 +1,5 @@
 """A rotation has one unique name, which every reader derives identically."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

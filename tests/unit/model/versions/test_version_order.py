@@ -1,7 +1,5 @@
 """Versions are ordered by the path's creation time, then number, then their own creation time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from tests.support.builders import identity

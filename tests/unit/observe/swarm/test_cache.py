@@ -1,7 +1,5 @@
 """Partial reads of the swarm request few objects, and miss no change for long."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Collection
 from contextlib import nullcontext

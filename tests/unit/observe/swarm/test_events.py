@@ -1,7 +1,5 @@
 """Events wake the loop, whatever errors the listener's thread meets."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Iterator
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """Whether a task ended with its machine is decided in a full read."""
 
-from __future__ import annotations
-
 from typing import cast
 
 from bridge.model.text.times import timestamp

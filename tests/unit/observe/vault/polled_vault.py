@@ -1,7 +1,5 @@
 """A Vault that is polled on a clock that the tests move."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 from bridge.model.configuration.auth.token_file import TokenFile

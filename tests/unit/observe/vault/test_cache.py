@@ -1,7 +1,5 @@
 """The cache of Vault's answers, and the changes it holds back until other paths are read."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The cache of leases: when they are looked up again, also after the clock was set."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The load on Vault at rest, after a change and after a 429, on a clock that the tests move."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """``poll.at_rest`` slows unchanged KV paths and role definitions, and nothing else."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The schedule on which Vault's paths are polled."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """The background watcher of Vault: the views that it provides, and when it wakes the loop."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from queue import Empty, SimpleQueue

@@ -1,7 +1,5 @@
 """The writer's record of which status documents are outdated."""
 
-from __future__ import annotations
-
 from math import inf
 
 from bridge.publish.vault_status.copies import CachedDocument, DocumentCache

@@ -1,7 +1,5 @@
 """A bridge is ready if it can rotate and its rotations do not fail."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

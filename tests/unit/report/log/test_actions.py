@@ -1,7 +1,5 @@
 """Each action has one line in the log; people search and alert for its event and its keys."""
 
-from __future__ import annotations
-
 import json
 from io import StringIO
 from typing import Any

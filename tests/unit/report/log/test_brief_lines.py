@@ -1,7 +1,5 @@
 """On a terminal the log shows each fact once, as a sentence."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

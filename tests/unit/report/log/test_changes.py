@@ -1,7 +1,5 @@
 """Each change is logged once, and a change of many secrets as one line."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

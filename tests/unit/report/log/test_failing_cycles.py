@@ -1,7 +1,5 @@
 """A failing cycle is logged once while the error lasts, and so is the recovery."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bridge.errors import SwarmRefused, SwarmUnreachable

@@ -1,7 +1,5 @@
 """The settings of an exporter under test."""
 
-from __future__ import annotations
-
 from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
 

@@ -1,7 +1,5 @@
 """A scrape has the defined metrics, no series of removed objects, and no lease id."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

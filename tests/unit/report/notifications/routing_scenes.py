@@ -1,7 +1,5 @@
 """Conditions, and the receivers that are notified of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

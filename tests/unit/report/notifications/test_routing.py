@@ -1,7 +1,5 @@
 """Receivers get one message for each change and cause, and none twice."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any

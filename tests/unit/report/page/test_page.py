@@ -1,7 +1,5 @@
 """The status page shows every state, no secret data, and no outside text as HTML."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

@@ -1,7 +1,5 @@
 """`status NAME`, the JSON status and the page show each alias with the version that it holds."""
 
-from __future__ import annotations
-
 import json
 from io import StringIO
 

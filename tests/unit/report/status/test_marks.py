@@ -1,7 +1,5 @@
 """The page and ``status NAME`` list the same marks, each with who, when and why."""
 
-from __future__ import annotations
-
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.stored.refusals import ContentVerdict

@@ -1,7 +1,5 @@
 """`status` shows changes that nobody has started: pending requests, and work without a bridge."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The layout of a plan: in columns, piped, summarized, and in a merge request."""
 
-from __future__ import annotations
-
 import io
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The layout of `status`: whole names, each message once, and holds as well as failures."""
 
-from __future__ import annotations
-
 import io
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """``status`` shows which versions may be retired, and which have failed."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.swarm.service import UpdateState

@@ -1,7 +1,5 @@
 """A service in the middle of a rollout."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bridge.model.cycle.plan import CycleReport

@@ -1,7 +1,5 @@
 """Progress is read from the swarm, so each roll is shown from start to finish, whoever leads."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bridge.model.cycle.conditions import LeaseCondition

@@ -1,7 +1,5 @@
 """The summaries and next steps in Vault, and the rows that `list` makes of them."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

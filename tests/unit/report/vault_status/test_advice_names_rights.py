@@ -1,7 +1,5 @@
 """Advice for the security team names each further right before the command that needs it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

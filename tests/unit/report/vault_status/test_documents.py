@@ -1,7 +1,5 @@
 """A status document is read from JSON only if each field has its declared type."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict
 

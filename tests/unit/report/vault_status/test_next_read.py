@@ -1,7 +1,5 @@
 """`wait` names the bridge's next read, and concludes nothing from the one before."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from math import ceil
 

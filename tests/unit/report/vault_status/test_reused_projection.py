@@ -1,7 +1,5 @@
 """A projector that reuses documents gives the same as one that starts from nothing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import product
 from unittest.mock import patch

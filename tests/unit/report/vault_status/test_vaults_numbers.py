@@ -1,7 +1,5 @@
 """`wait` and `list` count as Vault does, and any other number has a name."""
 
-from __future__ import annotations
-
 import io
 import re
 from dataclasses import replace

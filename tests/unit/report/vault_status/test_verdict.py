@@ -1,7 +1,5 @@
 """From a swarm through its documents to the exit code of `wait`."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import UTC, datetime

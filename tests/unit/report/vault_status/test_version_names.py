@@ -1,7 +1,5 @@
 """Versions go by their Docker names, and `wait` names exactly the values that a rotation frees."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """`wait` says which value may be revoked, and ends when waiting is in vain."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """``wait`` polls more often for a moment when the next verdict is near."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.cli.wait.follow import PERIOD, SHORT_FOR, SHORT_PERIOD, poll_until_final

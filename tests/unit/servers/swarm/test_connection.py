@@ -1,7 +1,5 @@
 """The engine's API version is always its own, and nothing but the engine sees a request."""
 
-from __future__ import annotations
-
 import socketserver
 import ssl
 import threading

@@ -1,7 +1,5 @@
 """Each error answer of the engine, or of a proxy before it, gets the right diagnosis."""
 
-from __future__ import annotations
-
 import io
 import json
 

@@ -1,7 +1,5 @@
 """The ssh client's command line, and the diagnosis of its errors."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Reading the files that hold the bridge's Vault credential."""
 
-from __future__ import annotations
-
 import codecs
 from pathlib import Path
 from unittest.mock import Mock

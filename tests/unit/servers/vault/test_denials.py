@@ -1,7 +1,5 @@
 """A lasting 403 leads to logins at a bounded rate."""
 
-from __future__ import annotations
-
 from bridge.servers.vault.login import DeniedRequests
 
 

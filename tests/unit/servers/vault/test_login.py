@@ -1,7 +1,5 @@
 """Threads share one token: only one logs in, and none discards a fresh token."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

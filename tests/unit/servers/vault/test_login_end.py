@@ -1,7 +1,5 @@
 """When the expiry in a certificate or a JWT is reported."""
 
-from __future__ import annotations
-
 import base64
 import json
 import ssl

@@ -1,7 +1,5 @@
 """Urgent requests pass the others, and all of them together stay below ``max_rps``."""
 
-from __future__ import annotations
-
 import heapq
 import random
 

@@ -3,8 +3,6 @@
 Bytecode instructions are counted, so that neither the machine nor its load matters.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

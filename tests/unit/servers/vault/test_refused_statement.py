@@ -1,7 +1,5 @@
 """A database that refuses a creation statement is distinguished from one that is down."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.text.masking import mask_database_text

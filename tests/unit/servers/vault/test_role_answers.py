@@ -1,7 +1,5 @@
 """Roles that the test servers cannot make: imported by Vault Enterprise, or of other databases."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """One rule says for every SQL database whether a role's revocation leaves its user."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import pytest

@@ -1,7 +1,5 @@
 """``check`` reads a role's statements for revocations that miss their user, or break objects."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.model.reporting.findings import Level

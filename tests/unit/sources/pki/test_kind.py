@@ -1,7 +1,5 @@
 """The kind `pki`: issuers, revocation, clocks and keystore passwords."""
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime
 from pathlib import Path

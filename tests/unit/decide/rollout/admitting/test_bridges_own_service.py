@@ -1,7 +1,5 @@
 """The bridge's own service is rolled last, and only an answer from Vault proves its version."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """A plan that would update more than ``max_services`` services waits for approval."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any

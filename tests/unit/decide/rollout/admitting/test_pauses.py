@@ -1,7 +1,5 @@
 """Which changes a pause holds, and which go ahead."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Admission and verdicts while a service has an unproven version."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

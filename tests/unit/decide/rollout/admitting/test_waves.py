@@ -1,7 +1,5 @@
 """The order in which services get an unproven version."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """A version that reaches a service without a rollout is judged by that service's first tasks."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

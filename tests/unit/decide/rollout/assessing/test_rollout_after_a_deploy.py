@@ -1,7 +1,5 @@
 """A rollout that begins again after a deploy has cut it short."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

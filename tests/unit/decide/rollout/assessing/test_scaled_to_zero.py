@@ -1,7 +1,5 @@
 """A service that is scaled to 0 proves nothing about a version until it has tasks again."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

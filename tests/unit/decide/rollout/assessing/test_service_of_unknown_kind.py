@@ -1,7 +1,5 @@
 """Whole days of a service without a ``kind``, health check or port."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

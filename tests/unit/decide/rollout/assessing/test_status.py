@@ -1,7 +1,5 @@
 """The status of each service, and which may be rolled next."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

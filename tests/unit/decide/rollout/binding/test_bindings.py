@@ -1,7 +1,5 @@
 """Which references of a service move, and to which version."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A service that somebody moved away, and one whose Docker secret lost its labels."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

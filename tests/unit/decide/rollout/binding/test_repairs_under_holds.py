@@ -1,7 +1,5 @@
 """Each way to break a spec, crossed with each hold, with the whole bridge on servers in memory."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """``docker service rollback`` restores the previous spec, which may hold a manual change."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

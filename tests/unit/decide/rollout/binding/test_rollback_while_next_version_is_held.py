@@ -1,7 +1,5 @@
 """A service that has failed on a version is rolled back if the next version is held."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

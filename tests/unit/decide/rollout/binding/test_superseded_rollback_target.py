@@ -1,7 +1,5 @@
 """A rollback passes over a version that was superseded before any service had proved it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.harness.pair import Pair

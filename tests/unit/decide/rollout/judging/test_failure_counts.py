@@ -1,7 +1,5 @@
 """A failure still counts after Swarm has dropped its task, and for services that had no task."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The secret that is suspected first when a service with several secrets fails."""
 
-from __future__ import annotations
-
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import RollRecord

@@ -1,7 +1,5 @@
 """The verdict on a failed rollout, and the service's rollback target."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace

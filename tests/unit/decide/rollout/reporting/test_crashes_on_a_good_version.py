@@ -1,7 +1,5 @@
 """Services whose tasks fail again and again on a good version."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

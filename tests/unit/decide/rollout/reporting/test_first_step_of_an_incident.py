@@ -1,7 +1,5 @@
 """The first step leads to the likely cause: the service, the value, or an operator's rollback."""
 
-from __future__ import annotations
-
 import pytest
 
 from bridge.decide.status.advice import advice_steps_for

@@ -1,7 +1,5 @@
 """``rollout.on_finished_job``: when a job is updated, and what its hold advises."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A `stop-first` update soon after a typo has no task for a moment, and is no outage."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.fakes import cluster
