@@ -5,6 +5,8 @@ that can build a huge value or run long in a single call. Each cost function tak
 own arguments, and returns the cost or raises ``OverBudget``.
 """
 
+from __future__ import annotations
+
 import re
 from collections.abc import Callable, Iterable, Mapping, MappingView, Sized
 from typing import Any
@@ -247,6 +249,10 @@ OPERATION_COSTS: dict[str, Cost] = {
 """The cost functions of operators, filters and tests, by name."""
 
 METHOD_COSTS: dict[str, Cost] = {
+    **dict.fromkeys(("center", "ljust", "rjust", "to_bytes", "zfill"), _padding_cost),
+    **dict.fromkeys(("lstrip", "rstrip", "strip"), _search_cost),
+    **dict.fromkeys(("rfind", "rindex", "rpartition", "rsplit"), _search_cost),
+    **dict.fromkeys(("decode", "encode"), _codec_cost),
     "expandtabs": lambda text, tabsize=8: checked_size(_as_str(text).count("\t") * tabsize),
     "format": _format_cost,
     "fromkeys": lambda _type, keys, *_: per_item_cost(keys),
@@ -255,9 +261,5 @@ METHOD_COSTS: dict[str, Cost] = {
     "replace": _replace_cost,
     "striptags": _quadratic_cost,
     "translate": _translate_cost,
-    **dict.fromkeys(("center", "ljust", "rjust", "to_bytes", "zfill"), _padding_cost),
-    **dict.fromkeys(("lstrip", "rstrip", "strip"), _search_cost),
-    **dict.fromkeys(("rfind", "rindex", "rpartition", "rsplit"), _search_cost),
-    **dict.fromkeys(("decode", "encode"), _codec_cost),
 }
 """The cost functions of string and number methods, by name."""

@@ -677,8 +677,9 @@ class _SecretStatusBuilder:
     def _restorable_version(self) -> int | None:
         """Return the number of a version that ``vault kv rollback`` could restore; None if none.
 
-        It is an earlier good version that is readable in Vault and still in use, so its value is
-        unlikely to be revoked.
+        It is a good version that is readable in Vault and still in use, so its value is unlikely to
+        be revoked. It must be the one before the current: the command restores all fields of the
+        path, so it would undo each write in between.
         """
         vault, used = self.world.vault, self.world.swarm.used_secret_ids
         document = vault.result_for(self.source)
@@ -690,7 +691,7 @@ class _SecretStatusBuilder:
         )
         good = (version.identity for version in sound if version.id in used)
         return next(
-            (v.version for v in good if v in readable and v.version < document.current), None
+            (v.version for v in good if v in readable and v.version == document.current - 1), None
         )
 
 
