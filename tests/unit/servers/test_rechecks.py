@@ -1,6 +1,5 @@
 """The repeated `precheck`: only a confirmed refusal counts."""
 
-import threading
 from dataclasses import replace
 
 import pytest
@@ -41,9 +40,9 @@ class Scene:
         self.rechecks.refusals(secrets, [self.version])
         self.clock.now += seconds
         self.rechecks.refusals(secrets, [self.version])
-        for thread in threading.enumerate():
-            if thread.name == "precheck":
-                thread.join()
+        # `threading.enumerate` omits a thread that is ending, although it is still alive.
+        for thread in vars(self.rechecks)["_threads"].values():
+            thread.join()
         return self.rechecks.refusals(secrets, [self.version])
 
 
