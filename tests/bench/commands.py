@@ -59,7 +59,12 @@ def _command(lab: Lab, subject: Subject, title: str, *arguments: str) -> float:
     profile = []
     if subject.profiles:
         subject.profiles.mkdir(parents=True, exist_ok=True)
-        profile = ["-m", "cProfile", "-o", str(subject.profiles.resolve() / f"{title}.prof")]
+        profile = [
+            "-m",
+            "profiling.tracing",
+            "-o",
+            str(subject.profiles.resolve() / f"{title}.prof"),
+        ]
     vault = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
     with subprocess.Popen(
         [sys.executable, "-P", *profile, "-m", "bridge", "-c", str(lab.config), *arguments],

@@ -3,6 +3,7 @@
 import argparse
 import re
 import select
+import signal
 import socket
 import subprocess
 import sys
@@ -14,10 +15,9 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.bench import profiled
 from tests.bench.figures import ROOT
 from tests.support.lab import BridgeProcess, Json, Lab
-from tests.support.processes import DIES_WITH_PARENT, eventually
+from tests.support.processes import DIES_WITH_PARENT
 
 _SAMPLE_PERIOD = 0.05
 _LISTS_ALL_TASKS = re.compile(rb"GET \S*/tasks\?? ")
@@ -54,16 +54,12 @@ class Subject:
     def add_options(parser: argparse.ArgumentParser) -> None:
         """Add ``--tree`` and ``--profiles``."""
         parser.add_argument("--tree", type=Path, default=ROOT, help="another checkout to measure")
-        parser.add_argument("--profiles", type=Path, help="a folder to write cProfile's files to")
+        parser.add_argument("--profiles", type=Path, help="a folder to write pstats files to")
 
     @contextmanager
     def running(self, lab: Lab) -> Iterator[BridgeProcess]:
         """Run the bridge with the lab's configuration."""
-        program = ["-m", "bridge"]
-        if self.profiles:
-            self.profiles.mkdir(parents=True, exist_ok=True)
-            program = [profiled.__file__, str(self.profiles.resolve() / "latest")]
-        command = [sys.executable, "-P", *program, "-c", str(lab.write_config()), "run"]
+        command = [sys.executable, "-P", "-m", "bridge", "-c", str(lab.write_config()), "run"]
         log = lab.folder / "measured.log"
         with log.open("wb") as output:
             process = subprocess.Popen(
@@ -85,13 +81,14 @@ class Subject:
         if self.profiles is None:
             yield
             return
-        bridge.process.send_signal(profiled.CLEAR)
-        try:
-            yield
-        finally:
-            bridge.process.send_signal(profiled.WRITE)
-            eventually((self.profiles / "latest").exists)
-            (self.profiles / "latest").replace(self.profiles / f"{name}.prof")
+        self.profiles.mkdir(parents=True, exist_ok=True)
+        attach = [sys.executable, "-m", "profiling.sampling", "attach", "--all-threads"]
+        options = ["--mode", "cpu", "-o", str(self.profiles / f"{name}.prof")]
+        with subprocess.Popen([*attach, *options, str(bridge.process.pid)]) as sampler:
+            try:
+                yield
+            finally:
+                sampler.send_signal(signal.SIGINT)
 
 
 def sizes_and_subject(description: str, sizes: Sequence[int]) -> tuple[Sequence[int], Subject]:

@@ -59,6 +59,6 @@ def test_a_failed_part_fails_the_run_at_its_end():
 def test_each_program_is_a_part_and_parses_its_arguments():
     sources = {file.stem: file.read_text() for file in (ROOT / "tests/bench").glob("[a-z]*.py")}
     programs = {name for name, text in sources.items() if '"__main__"' in text}
-    assert programs - {"client", "profiled"} == set(PARTS)
+    assert programs - {"client"} == set(PARTS)
     for name in PARTS:
         assert re.search(r"(parse_args|sizes_and_subject)\(", sources[name]), name
