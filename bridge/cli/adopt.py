@@ -8,6 +8,8 @@ import click
 
 from bridge.cli.completion import complete_configured_names
 from bridge.cli.shared import Duration, Options, command
+lazy from bridge.cli.adopt_copy import copy_values, print_locations
+lazy from bridge.cli.adopt_steps import adopt_secrets
 
 
 @command
@@ -84,14 +86,10 @@ def adopt(
     """
     _refuse_conflicting_options(click.get_current_context().params)
     if copy or locate:
-        from bridge.cli.adopt_copy import copy_values, print_locations
-
         if copy:
             sys.exit(copy_values(options, names, archives, dry_run=dry_run))
         print_locations(options.load(), names, as_json=options.as_json)
         return
-    from bridge.cli.adopt_steps import adopt_secrets
-
     sys.exit(
         adopt_secrets(
             options,

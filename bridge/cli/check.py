@@ -3,16 +3,19 @@
 import sys
 import time
 from dataclasses import replace
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 import click
 
 from bridge.cli.shared import Options, command, console, print_json
 from bridge.runtime.processes import was_started_by_launcher
-
-if TYPE_CHECKING:
-    from bridge.config import Configuration
-    from bridge.model.reporting.findings import Finding
+lazy from bridge.check import check as check_all
+lazy from bridge.check.summary import summarize_findings
+lazy from bridge.cli.launched import with_stack_findings
+lazy from bridge.config import Configuration
+lazy from bridge.config.yaml_file import read_with_includes
+lazy from bridge.model.reporting.findings import Finding, Level
+lazy from bridge.report.findings import print_findings
 
 
 @command
@@ -53,8 +56,6 @@ def check(options: Options, *, values: bool, docker_host: str | None) -> None:
 
 def print_findings_and_exit(options: Options, findings: list[Finding]) -> NoReturn:
     """Print findings, and exit with the code of the worst one."""
-    from bridge.report.findings import print_findings
-
     if options.as_json:
         print_json({"findings": [finding.json() for finding in findings]})
     else:
@@ -64,8 +65,6 @@ def print_findings_and_exit(options: Options, findings: list[Finding]) -> NoRetu
 
 def findings_to_print(options: Options, findings: list[Finding]) -> list[Finding]:
     """Return the findings for a reader: summed up, unless `--verbose` asks for each."""
-    from bridge.check.summary import summarize_findings
-
     return findings if options.verbose else summarize_findings(findings)
 
 
@@ -73,16 +72,10 @@ def run_checks(
     options: Options, configuration: Configuration, *, values: bool = False
 ) -> list[Finding]:
     """Run all checks, and give each finding its line in the configuration."""
-    from bridge.check import check as check_all
-    from bridge.config.yaml_file import read_with_includes
-    from bridge.model.reporting.findings import Finding, Level
-
     findings = list(
         check_all(configuration.desired, configuration.settings, time.time(), values=values)
     )
     if was_started_by_launcher():
-        from bridge.cli.launched import with_stack_findings
-
         findings = with_stack_findings(options.config, findings)
     source = read_with_includes(options.config)
     located = []

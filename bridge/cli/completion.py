@@ -5,6 +5,7 @@ from click.shell_completion import BashComplete, CompletionItem, FishComplete, Z
 
 from bridge.cli.shared import DEFAULT_CONFIG, Options, command, print_json
 from bridge.errors import ConfigError
+lazy from bridge.config.yaml_file import read_with_includes
 
 SHELLS = {"bash": BashComplete, "zsh": ZshComplete, "fish": FishComplete}
 
@@ -38,8 +39,6 @@ def complete_configured_names(
     context: click.Context, _: click.Parameter, prefix: str
 ) -> list[CompletionItem]:
     """Offer the names of the secrets in the configuration, which need not be valid."""
-    from bridge.config.yaml_file import read_with_includes
-
     options = context.obj
     file = (options.config if isinstance(options, Options) else "") or DEFAULT_CONFIG
     try:

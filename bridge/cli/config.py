@@ -6,16 +6,24 @@ import re
 import sys
 from collections.abc import Sequence
 from contextlib import closing
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json, unreadable_as_usage_error
 from bridge.errors import ConfigError, ConfigProblem
-
-if TYPE_CHECKING:
-    from bridge.setup.stack_file import Stack
+lazy from bridge.config import json_schema
+lazy from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mount_for_new_paths, kv_mounts
+lazy from bridge.config.load import configuration_of, load_without_vault
+lazy from bridge.config.one_file import merged_configuration, to_yaml, with_file_modes_as_strings
+lazy from bridge.config.yaml_file import YamlDocument, parse_yaml_text
+lazy from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
+lazy from bridge.runtime.text_files import decode, read_bytes
+lazy from bridge.servers.swarm import Swarm
+lazy from bridge.setup import convert as conversion
+lazy from bridge.setup.convert import running_stack, stack_of
+lazy from bridge.setup.stack_file import Stack
 
 
 @command
@@ -27,8 +35,6 @@ def show(options: Options, *, resolved: bool) -> None:
     It contains everything that `include` names, with `defaults` applied to each secret. Use it for
     a stack, since a Docker config is a single file.
     """
-    from bridge.config.one_file import merged_configuration, to_yaml, with_file_modes_as_strings
-
     options.load()
     document = merged_configuration(options.config, os.environ if resolved else None)
     if proxy := document["vault"].get("proxy"):
@@ -100,8 +106,6 @@ def convert(
     The result is a file for `include`, or the `secrets` of a configuration. Its paths in Vault are
     proposals, so correct them.
     """
-    from bridge.setup import convert as conversion
-
     if re.search("[{}]", re.sub(r"\{(stack|name)\}", "", path)):
         raise click.UsageError("--path may have {stack} and {name}, and no other braces")
     compose_stack = (
@@ -141,9 +145,6 @@ def proposed_mount(options: Options, remedy: str) -> str:
     Args:
         remedy: How to use another mount, for the warning that this may be the wrong one.
     """
-    from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mount_for_new_paths, kv_mounts
-    from bridge.config.load import load_without_vault
-
     if not options.has_config_file:
         return DEFAULT_MOUNT
     try:
@@ -168,10 +169,6 @@ def proposed_mount(options: Options, remedy: str) -> str:
 
 def _read_running_stack(options: Options, name: str) -> Stack:
     """Read the running services of a stack, or all if ``name`` is empty."""
-    from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
-    from bridge.servers.swarm import Swarm
-    from bridge.setup.convert import running_stack, stack_of
-
     configuration = options.load(swarm_only=True)
     with closing(Swarm(configuration.settings.docker)) as swarm:
         services = [service["Spec"] for service in swarm.services()]
@@ -193,10 +190,6 @@ def _read_running_stack(options: Options, name: str) -> Stack:
 
 def read_stack(files: Sequence[str], name: str) -> Stack:
     """Read and merge the files of a stack; ``-`` means stdin. Raises ``ConfigError``."""
-    from bridge.config.yaml_file import parse_yaml_text
-    from bridge.runtime.text_files import decode, read_bytes
-    from bridge.setup.stack_file import Stack
-
     stack = Stack()
     for file in files:
         with unreadable_as_usage_error(file):
@@ -214,9 +207,6 @@ def read_stack(files: Sequence[str], name: str) -> Stack:
 
 def _validate_secret_entries(secrets: dict[str, Any]) -> None:
     """Raise the ``ConfigError`` that loading these entries would raise."""
-    from bridge.config.load import configuration_of
-    from bridge.config.yaml_file import YamlDocument
-
     vault = {"address": "https://vault", "auth": {"method": "token", "token_file": "token"}}
     data = {"vault": vault, "docker": {"host": "unix:///unused"}, "secrets": secrets}
     configuration_of(YamlDocument(file="the result would be invalid", data=data), {})
@@ -229,8 +219,6 @@ def schema() -> None:
     For editors with the YAML language server: save it beside the configuration as `schema.json`,
     and begin that file with `# yaml-language-server: $schema=schema.json`.
     """
-    from bridge.config import json_schema
-
     click.echo(json.dumps(json_schema(), indent=2, ensure_ascii=False))
 
 

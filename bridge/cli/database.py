@@ -7,6 +7,7 @@ import click
 
 from bridge.cli.config import proposed_mount
 from bridge.cli.shared import Options, command, print_json
+lazy from bridge.setup.database_scripts.script import ScriptOptions, database_script
 
 _OPTIONS = (
     click.Option(
@@ -88,8 +89,6 @@ def leave(options: Options, /, **given: Any) -> None:
 def _print_script(
     action: Literal["setup", "leave"], options: Options, given: dict[str, Any]
 ) -> None:
-    from bridge.setup.database_scripts.script import ScriptOptions, database_script
-
     if given["kind"] == "postgres":
         given["kind"] = "postgresql"
     if given["name"] is None:

@@ -5,6 +5,7 @@ from typing import Any
 import click
 
 from bridge.cli.shared import Duration, Options, command
+lazy from bridge.cli.deploy_steps import deploy_stack
 
 
 @command
@@ -37,6 +38,4 @@ def deploy(options: Options, /, **given: Any) -> None:
     It needs the launcher that `init` writes. If the stack file has HAProxy before the engine, it
     puts the guard in its place.
     """
-    from bridge.cli.deploy_steps import deploy_stack
-
     deploy_stack(options, given)

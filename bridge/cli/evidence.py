@@ -7,6 +7,8 @@ import click
 from bridge.cli.completion import complete_configured_names
 from bridge.cli.shared import Options, command, parse_time_option
 from bridge.errors import Exit
+lazy from bridge.cli.evidence_steps import audit_report, print_report
+lazy from bridge.evidence.reader import RecordFilter
 
 
 @command
@@ -64,9 +66,6 @@ def evidence(
     signature could not be verified; `--offline` leaves those checks out. It also exits with 4 if
     the chain's end was lost with the state config, unless the period leaves that time out.
     """
-    from bridge.cli.evidence_steps import audit_report, print_report
-    from bridge.evidence.reader import RecordFilter
-
     wanted = RecordFilter(secret, service, since, until)
     report = audit_report(
         options, files, wanted, public_key=public_key, partial=partial, offline=offline

@@ -43,6 +43,8 @@ from bridge.model.versions.names import state_config_name
 from bridge.report.terminal.rows import counted
 from bridge.runtime.text_files import read_json_lines, read_text
 from bridge.servers.vault import Vault
+lazy from bridge.evidence.public_key import signature_check_from_keys
+lazy from bridge.servers.swarm import Swarm
 
 
 class NoEvidence(BridgeError):
@@ -95,8 +97,10 @@ def _verify_evidence_log(
 ) -> tuple[ChainVerdict, list[str]]:
     """Return the verdict, and notes on the checks that were made."""
     paths = files or _configured_audit_files(configuration)
-    with _reading(paths[0]):
-        log_exists = bool(files) or Path(paths[0]).exists()
+    log_exists = bool(files)
+    # `exists` would take a log in a folder that may not be searched for none.
+    with _reading(paths[0]), suppress(FileNotFoundError):
+        log_exists = bool(files or Path(paths[0]).stat())
     try:
         # Before the log: a running bridge writes each record before it moves the head.
         head, head_note = _read_audit_head_from_swarm(configuration, offline=offline)
@@ -140,7 +144,6 @@ def _require_signature(verdict: ChainVerdict, public_key: str) -> ChainVerdict:
 
 
 def _mark_signatures_unverifiable(verdict: ChainVerdict) -> ChainVerdict:
-
     if all(record.get("act") != SIGNATURE_ACT for record in verdict.records):
         return verdict
     gap = "the signatures are unverifiable without a key: set `audit.transit`, or `--public-key`"
@@ -236,7 +239,6 @@ def _reading(name: str) -> Iterator[None]:
 
 
 def _read_log_lines(files: tuple[str, ...]) -> Iterator[EvidenceLine]:
-
     for name in files:
         with _reading(name):
             if name == "-":
@@ -334,16 +336,12 @@ def _open_signature_verifier(
 ) -> Iterator[tuple[SignatureCheck | None, str]]:
     """Yield a signature check and the verifier's name; None and empty if there is no verifier."""
     if public_key:
-        from bridge.evidence.public_key import signature_check_from_keys
-
         with _reading(public_key):
             content = read_text(public_key).encode()
         yield signature_check_from_keys(content, public_key), f"the public key in {public_key}"
     elif (
         configuration and not offline and (audit := configuration.settings.audit) and audit.transit
     ):
-        from bridge.servers.vault import Vault
-
         with closing(Vault(configuration.settings.vault)) as vault:
             vault.outlasts_rate_limits = True
             yield (
@@ -378,8 +376,6 @@ def _read_audit_head_from_swarm(
     if configuration is None or offline:
         why = "" if offline else ": no configuration was found; name it with -c, or use `--offline`"
         return None, f"{_NOT_COMPARED}{why}"
-    from bridge.servers.swarm import Swarm
-
     name = state_config_name(configuration.desired.instance)
     with closing(Swarm(configuration.settings.docker)) as swarm:
         config = swarm.config(name) or {}

@@ -7,7 +7,6 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -16,10 +15,9 @@ from bridge.cli.shared import Duration, Options, command
 from bridge.errors import ConfigError, Exit
 from bridge.model.reporting.events import Event
 from bridge.runtime import logs
-
-if TYPE_CHECKING:
-    from bridge.guard.rules import GuardRules
-
+lazy from bridge.guard.rules import GuardRules
+lazy from bridge.guard.server import Guard
+lazy from bridge.runtime.processes import refuse_new_privileges
 
 _SOCKET_CHECK = 0.25
 """Seconds between two checks that somebody answers at the socket."""
@@ -71,9 +69,6 @@ def guard(
     services, and logs each write, and each refusal with its rule. The guard's group may use its
     socket. SIGHUP makes it read the configuration again.
     """
-    from bridge.guard.server import Guard
-    from bridge.runtime.processes import refuse_new_privileges
-
     if listen.resolve() == engine.resolve():
         raise click.UsageError("--listen would replace the engine's socket: name another path")
     log, rules = logs.logger(), _load_guard_rules(options, max_versions)
@@ -130,6 +125,4 @@ def _report_listen_outcome(listen: Path, **fields: str) -> Iterator[None]:
 
 
 def _load_guard_rules(options: Options, max_versions: int) -> GuardRules:
-    from bridge.guard.rules import GuardRules
-
     return GuardRules(options.load(swarm_only=True).desired, max_versions)

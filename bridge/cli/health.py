@@ -11,6 +11,7 @@ from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
 from bridge.errors import Exit
 from bridge.runtime.text_files import decode, read_bytes
+lazy from bridge.health.endpoint import query_health
 
 
 @command
@@ -22,8 +23,6 @@ def health(options: Options) -> None:
     that waits for Vault or the swarm is healthy, and the output names what it waits for. The
     command needs no server, and no file but the configuration.
     """
-    from bridge.health.endpoint import query_health
-
     answer = query_health(_instance_of(options))
     if options.as_json:
         print_json({"healthy": answer.healthy, "message": answer.message})

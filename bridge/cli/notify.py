@@ -4,6 +4,10 @@ import click
 
 from bridge.cli.check import print_findings_and_exit
 from bridge.cli.shared import Options, command
+lazy from bridge.errors import NotDelivered
+lazy from bridge.model.reporting.findings import Finding, Level
+lazy from bridge.report.notifications.messages import notification_test_message
+lazy from bridge.servers.receiver import send
 
 
 @command
@@ -14,11 +18,6 @@ def notify(options: Options, *, test: bool) -> None:
 
     It tries each receiver once, and exits with 4 if one did not accept the message.
     """
-    from bridge.errors import NotDelivered
-    from bridge.model.reporting.findings import Finding, Level
-    from bridge.report.notifications.messages import notification_test_message
-    from bridge.servers.receiver import send
-
     configuration = options.load()
     if not test:
         raise click.UsageError(

@@ -3,6 +3,7 @@
 import os
 import sys
 from pathlib import Path
+lazy import tempfile
 
 import click
 
@@ -38,8 +39,6 @@ def write_atomically(file: Path, data: bytes, mode: int = 0o644) -> None:
 
     Raises ``click.UsageError`` if the file cannot be written.
     """
-    import tempfile
-
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
         descriptor, name = tempfile.mkstemp(dir=file.parent, prefix=f".{file.name}.")

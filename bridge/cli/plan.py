@@ -6,18 +6,25 @@ from collections.abc import Sequence
 from contextlib import closing
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
 from bridge.cli.output import write_atomically
 from bridge.cli.shared import STDIO, Options, command, console, open_loop, print_json
 from bridge.errors import Exit
-
-if TYPE_CHECKING:
-    from bridge.config import Configuration
-    from bridge.model.vault.view import VaultView
-    from bridge.model.versions.source import Source
+lazy from bridge.config import Configuration
+lazy from bridge.decide.preview.forecast import forecast_changes
+lazy from bridge.model.cycle.plan_file import PlanFile
+lazy from bridge.model.text.times import timestamp
+lazy from bridge.model.vault.view import VaultView
+lazy from bridge.model.versions.source import Source
+lazy from bridge.observe.vault.read import read_vault_view
+lazy from bridge.operate.daemon_client import plan_from_local_snapshot
+lazy from bridge.report.status.exits import exit_code
+lazy from bridge.report.status.origin import print_snapshot_age, vault_data_origin_json
+lazy from bridge.report.status.plan import plan_json, plan_markdown, print_plan
+lazy from bridge.servers.vault import Vault
+lazy from bridge.sources.units import ReadUnits
 
 
 @command
@@ -64,14 +71,6 @@ def plan(
     `poll.interval: auto`. Without such a bridge, or with `--vault`, the command asks Vault for all
     paths, which may take long.
     """
-    from bridge.decide.preview.forecast import forecast_changes
-    from bridge.model.cycle.plan_file import PlanFile
-    from bridge.model.text.times import timestamp
-    from bridge.operate.daemon_client import plan_from_local_snapshot
-    from bridge.report.status.exits import exit_code
-    from bridge.report.status.origin import print_snapshot_age, vault_data_origin_json
-    from bridge.report.status.plan import plan_json, plan_markdown, print_plan
-
     if out and now:
         raise click.UsageError("--now and --out exclude each other: apply file fields by `sync`")
     if out == STDIO and (options.as_json or form != "text"):
@@ -135,9 +134,5 @@ def _plan_written_message(out: Path, *, from_local_bridge: bool) -> str:
 
 def read_sources_from_vault(configuration: Configuration, sources: Sequence[Source]) -> VaultView:
     """Read sources from Vault, with a login of this command's own."""
-    from bridge.observe.vault.read import read_vault_view
-    from bridge.servers.vault import Vault
-    from bridge.sources.units import ReadUnits
-
     with closing(Vault.for_command(configuration.settings.vault)) as vault:
         return read_vault_view(vault, ReadUnits(sources), time.time())

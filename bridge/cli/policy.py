@@ -3,18 +3,22 @@
 import os
 import time
 from contextlib import closing
-from typing import TYPE_CHECKING
 
 import click
 
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
 from bridge.errors import BridgeError
-
-if TYPE_CHECKING:
-    from bridge.config import Configuration
-    from bridge.model.swarm.view import SwarmView
-    from bridge.model.vault.policy_rule import Rule
+lazy from bridge.config import Configuration
+lazy from bridge.model.swarm.engine_rights import RIGHTS
+lazy from bridge.model.swarm.view import SwarmView
+lazy from bridge.model.vault.policy_rule import Rule
+lazy from bridge.observe.swarm.read import read_swarm_view
+lazy from bridge.report.policy import rules as written
+lazy from bridge.report.policy.kept import still_needed_rules
+lazy from bridge.report.policy.rules import existing_lease_rules
+lazy from bridge.report.policy.script import setup_script
+lazy from bridge.servers.swarm import Swarm
 
 _WITHOUT_SWARM = (
     "The swarm cannot be read from here. If it still has a credential of a removed entry, print the"
@@ -69,9 +73,6 @@ def policy(
     `--engine` needs JSON output. It lists the bridge's calls of Docker's API, as for an
     authorization plugin. They are the same for every configuration, so none is read.
     """
-    from bridge.report.policy import rules as written
-    from bridge.report.policy.script import setup_script
-
     if engine:
         _print_engine_calls(options)
         return
@@ -112,8 +113,6 @@ def policy(
 
 
 def _print_engine_calls(options: Options) -> None:
-    from bridge.model.swarm.engine_rights import RIGHTS
-
     if not options.as_json:
         # A script may expect a proxy's rules here, so no other text may pass for a success.
         raise click.UsageError(
@@ -132,9 +131,6 @@ def _rules_for_credentials_without_entry(
     Args:
         warns: Whether to warn if the swarm cannot be read.
     """
-    from bridge.report.policy.kept import still_needed_rules
-    from bridge.report.policy.rules import existing_lease_rules
-
     desired, settings = configuration.desired, configuration.settings
     view = _read_swarm(configuration)
     if view is None:
@@ -153,9 +149,6 @@ def _read_swarm(configuration: Configuration) -> SwarmView | None:
     socket = docker.host.removeprefix("unix://")
     if socket != docker.host and not os.access(socket, os.W_OK):
         return None  # as on the machine of Vault's administrator, which is spared the imports
-
-    from bridge.observe.swarm.read import read_swarm_view
-    from bridge.servers.swarm import Swarm
 
     try:
         with closing(Swarm(docker)) as swarm:

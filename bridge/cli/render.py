@@ -10,6 +10,9 @@ from bridge.cli.config import read_stack
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, unreadable_as_usage_error
 from bridge.errors import Exit
+lazy from bridge.cli.render_steps import print_current_secret_names
+lazy from bridge.runtime.text_files import read_bytes
+lazy from bridge.setup.render import own_config_override
 
 
 def _parse_compose_version(_context: click.Context, _option: click.Parameter, value: str) -> str:
@@ -69,16 +72,11 @@ def render(
     if own and (env or compose_version or instance):
         raise click.UsageError("--own is a file of its own, with the stack's version")
     if own:
-        from bridge.runtime.text_files import read_bytes
-        from bridge.setup.render import own_config_override
-
         own_instance, config = options.load().desired.instance, Path(options.config)
         with unreadable_as_usage_error(config):
             content = read_bytes(config)
         click.echo(own_config_override(own_instance, config.name, content), nl=False)
         return
-    from bridge.cli.render_steps import print_current_secret_names
-
     absent = print_current_secret_names(
         options, read_stack(files, stack), compose_version, instance, env=env
     )

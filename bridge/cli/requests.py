@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial, update_wrapper
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -25,16 +25,33 @@ from bridge.cli.shared import (
 )
 from bridge.errors import ConfigError, Exit
 from bridge.model.wait_until import WaitUntil
-
-if TYPE_CHECKING:
-    from bridge.config import Configuration
-    from bridge.decide.commands.requested_version import ExpectedVersion
-    from bridge.model.configuration.desired import Desired
-    from bridge.model.configuration.settings import DockerSettings
-    from bridge.model.cycle.plan import Plan
-    from bridge.model.stored.leased import UnconfirmedUser
-    from bridge.operate.requests import Operator
-    from bridge.servers.swarm import Swarm
+lazy from bridge.config import Configuration, load_instance_and_docker_settings
+lazy from bridge.decide.commands.pending_work import (
+    has_credentials_of_one_user,
+    still_valid_former_generations,
+)
+lazy from bridge.decide.commands.requested_version import ExpectedVersion
+lazy from bridge.model.configuration.desired import Desired
+lazy from bridge.model.configuration.settings import DockerSettings
+lazy from bridge.model.cycle.plan import Plan
+lazy from bridge.model.stored.leased import UnconfirmedUser
+lazy from bridge.operate.follow import (
+    is_newest_credential_tested,
+    read_users_whose_sessions_would_stay,
+    wait_for_request,
+)
+lazy from bridge.operate.fresh_read import (
+    ask_leader_to_read_vault,
+    read_vault_via_leader_or_directly,
+)
+lazy from bridge.operate.requests import Operator
+lazy from bridge.report.next_step import unconfirmed_users_lines
+lazy from bridge.report.status.exits import exit_code, plan_for_exit_code
+lazy from bridge.report.status.messages import message_and_step_lines
+lazy from bridge.report.vault_status.explanation import UNTESTED
+lazy from bridge.runtime.clock import Clock
+lazy from bridge.runtime.processes import this_account
+lazy from bridge.servers.swarm import Swarm
 
 _REASON = click.Option(
     ["--reason"], default="", help="Your reason, in up to 1,000 characters; it is stored and shown."
@@ -100,18 +117,6 @@ def _command_callback(
     def run(
         options: Options, /, *, wait: str | bool | None = None, timeout: float = 0, **arguments: Any
     ) -> None:
-        from bridge.operate.follow import (
-            is_newest_credential_tested,
-        )
-        from bridge.operate.fresh_read import (
-            ask_leader_to_read_vault,
-            read_vault_via_leader_or_directly,
-        )
-        from bridge.operate.requests import Operator
-        from bridge.runtime.clock import Clock
-        from bridge.runtime.processes import this_account
-        from bridge.servers.swarm import Swarm
-
         configuration, desired, docker = _load_configuration_for_request(options, urgent=urgent)
         with closing(Swarm(docker)) as swarm:
             read_vault = partial(ask_leader_to_read_vault, swarm, desired.instance, Clock())
@@ -177,8 +182,6 @@ def _leaked_users_with_lasting_sessions(
     revoke_first: bool = False,
     **_: object,
 ) -> list[UnconfirmedUser]:
-    from bridge.operate.follow import read_users_whose_sessions_would_stay
-
     return read_users_whose_sessions_would_stay(swarm, desired, name) if now or revoke_first else []
 
 
@@ -227,8 +230,6 @@ def _print_result(
 
 
 def _success_message(wait: object, result: _Result) -> str:
-    from bridge.report.vault_status.explanation import UNTESTED
-
     if wait != WaitUntil.ENDED:
         former = ""
     elif result.is_in_doubt:
@@ -243,8 +244,6 @@ def _success_message(wait: object, result: _Result) -> str:
 
 def _warn_of_users(name: str, users: Sequence[UnconfirmedUser]) -> Exit:
     """Print what a revocation leaves of these users, and return the exit code."""
-    from bridge.report.next_step import unconfirmed_users_lines
-
     for line in unconfirmed_users_lines(name, users):
         say(encode.line(line), err=True)
     return Exit.HELD if any(user.has_access for user in users) else Exit.DONE
@@ -285,11 +284,6 @@ def _wait_for_all_requests(
 
 def _warn_of_unrevoked_credentials(plan: Plan, name: str) -> Exit:
     """Warn if the credential that was to be replaced is still valid, and return the exit code."""
-    from bridge.decide.commands.pending_work import (
-        has_credentials_of_one_user,
-        still_valid_former_generations,
-    )
-
     if has_credentials_of_one_user(name, plan):
         return Exit.HELD  # that hold was printed with its own steps
     kept = [
@@ -319,9 +313,6 @@ def _load_configuration_for_request(
     Raises:
         ConfigError: The file has errors, and the command is not urgent or they affect those parts.
     """
-    from bridge.config import load_instance_and_docker_settings
-    from bridge.model.configuration.desired import Desired
-
     try:
         configuration = options.load()
     except ConfigError as error:
@@ -349,8 +340,6 @@ def _wait_for_result(
     Progress is shown live on a terminal, and otherwise as lines. ``--json`` suppresses it, since a
     program expects a single document.
     """
-    from bridge.operate.follow import wait_for_request
-
     screen = options.screen(only=name)
     screen.configure(configuration)
     print_progress = (
@@ -380,9 +369,6 @@ def _report_outcome(
     is_rollback: bool,
 ) -> Exit:
     """Print the failures and holds after a request, and return the exit code."""
-    from bridge.report.status.exits import exit_code, plan_for_exit_code
-    from bridge.report.status.messages import message_and_step_lines
-
     result = plan_for_exit_code(plan, name, is_rollback=is_rollback)
     code = exit_code(result)
     lines = [line for each in expected for line in each.mismatch_messages(plan)]

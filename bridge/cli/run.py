@@ -6,7 +6,6 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
-from typing import TYPE_CHECKING
 
 import click
 
@@ -16,10 +15,20 @@ from bridge.errors import ConfigError, Exit
 from bridge.model.reporting.events import Event
 from bridge.runtime import logs
 from bridge.runtime.processes import refuse_new_privileges
-
-if TYPE_CHECKING:
-    from bridge.cli.screen import Screen
-    from bridge.loop.controller import Loop
+lazy from bridge.cli.screen import Screen
+lazy from bridge.evidence.auditor import PendingEvidence
+lazy from bridge.health.endpoint import serving_queries
+lazy from bridge.health.heartbeat import Heartbeat
+lazy from bridge.loop.controller import Loop
+lazy from bridge.loop.outage import LastSwarmRead
+lazy from bridge.model.reporting.vitals import health_status
+lazy from bridge.operate.daemon_client import snapshot_for_command
+lazy from bridge.publish import SinkDispatcher, notifications, web
+lazy from bridge.publish.vault_status import VaultStatusSink
+lazy from bridge.report.status.table import print_status
+lazy from bridge.report.terminal.progress import unfinished_work_message
+lazy from bridge.servers.rechecks import PeriodicLoginChecks
+lazy from bridge.servers.vault import Vault
 
 
 @command
@@ -33,18 +42,6 @@ def run(options: Options) -> None:
     On a terminal it shows the services that it rolls, and logs only problems and changes. With
     `--log-format` or `--log-level` it logs everything, as it does without a terminal.
     """
-    from bridge.evidence.auditor import PendingEvidence
-    from bridge.health.endpoint import serving_queries
-    from bridge.health.heartbeat import Heartbeat
-    from bridge.loop.controller import Loop
-    from bridge.loop.outage import LastSwarmRead
-    from bridge.model.reporting.vitals import health_status
-    from bridge.operate.daemon_client import snapshot_for_command
-    from bridge.publish import SinkDispatcher, notifications, web
-    from bridge.publish.vault_status import VaultStatusSink
-    from bridge.servers.rechecks import PeriodicLoginChecks
-    from bridge.servers.vault import Vault
-
     # SIGTERM is a clean exit also while no loop handles it: at start-up and during a reload.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(Exit.DONE))
     refuse_new_privileges()
@@ -118,9 +115,6 @@ def _log_rejected_configuration(error: ConfigError) -> tuple[str, ...]:
 
 def _print_final_status(screen: Screen) -> None:
     """Print the state of all secrets after a bridge on a terminal was stopped."""
-    from bridge.report.status.table import print_status
-    from bridge.report.terminal.progress import unfinished_work_message
-
     if screen.conditions:
         print_status(screen.conditions, console(), time.time())
     if screen.progress.rolls:

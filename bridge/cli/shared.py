@@ -9,10 +9,12 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy from datetime import UTC, datetime
 
 import click
 from click.core import ParameterSource
+lazy from rich.console import Console
 
 from bridge import encode
 from bridge.cli.help import EXAMPLES
@@ -23,14 +25,14 @@ from bridge.model.reporting.events import Event
 from bridge.runtime import logs
 from bridge.runtime.processes import this_container, this_host, was_started_by_launcher
 from bridge.runtime.system import is_linux
-
-if TYPE_CHECKING:
-    from rich.console import Console
-
-    from bridge.cli.screen import Screen
-    from bridge.config import Configuration
-    from bridge.loop.controller import Loop
-    from bridge.servers.vault import Vault
+lazy from bridge.cli.launched import prepare_launched_command
+lazy from bridge.cli.screen import Screen
+lazy from bridge.config import Configuration
+lazy from bridge.config.load import load, load_without_vault
+lazy from bridge.encode.console import TextConsole
+lazy from bridge.loop.controller import Loop
+lazy from bridge.report.log.brief_lines import brief_formatter
+lazy from bridge.servers.vault import Vault
 
 
 def parse_duration_option(
@@ -54,8 +56,6 @@ def parse_time_option(
     Accepts a date, which means its midnight, a date with a time, or a duration before now. Without
     an offset it is UTC, like all printed times.
     """
-    from datetime import UTC, datetime
-
     if value is None:
         return None
     with suppress(ValueError):
@@ -128,9 +128,6 @@ class Options:
             only: Name of the one secret to show; empty for all.
             table: Whether the command prints a table of all secrets when it finishes.
         """
-        from bridge.cli.screen import Screen
-        from bridge.report.log.brief_lines import brief_formatter
-
         screen = Screen(live=self.shows_live_progress, first=first, only=only)
         if screen.live:
             write = brief_formatter(screen.kinds, table=table, configured=screen.configured)
@@ -157,8 +154,6 @@ class Options:
             warn: Log its warnings. That is for commands that apply it; `check` lists them.
             log_ignored: Log the variables of ``vault`` and ``bao`` that have no effect.
         """
-        from bridge.config.load import load, load_without_vault
-
         if swarm_only:
             file = self.config if self.has_config_file else None
             configuration = load_without_vault(file, os.environ)
@@ -306,8 +301,6 @@ class _Command(click.Command):
         logs.configure(level=level, form=form)
         reads_edits = name in _COMMANDS_ON_EDITED_CONFIG
         if was_started_by_launcher():
-            from bridge.cli.launched import prepare_launched_command
-
             config = prepare_launched_command(
                 options.config, str(self.name), ctx.params, reads_edits=reads_edits
             )
@@ -350,9 +343,6 @@ def command(function: Callable[..., None], *more: click.Option) -> click.Command
 @contextmanager
 def open_loop(configuration: Configuration, vault: Vault | None = None) -> Iterator[Loop]:
     """Yield a loop for one command. ``vault`` is an existing session, which outlives the loop."""
-    from bridge.loop.controller import Loop
-    from bridge.servers.vault import Vault
-
     session = vault or Vault.for_command(configuration.settings.vault)
     with (
         stopping_on_signals(Loop(configuration, vault=session)) as loop,
@@ -389,8 +379,6 @@ def unreadable_as_usage_error(file: str | Path) -> Iterator[None]:
 
 def console(*, stderr: bool = False) -> Console:
     """Return the console for output; without a terminal, lines are not cut."""
-    from bridge.encode.console import TextConsole
-
     is_terminal = (sys.stderr if stderr else sys.stdout).isatty()
     return TextConsole(stderr=stderr, soft_wrap=not is_terminal)
 

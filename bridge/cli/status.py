@@ -6,6 +6,7 @@ import click
 
 from bridge.cli.completion import complete_configured_names
 from bridge.cli.shared import Options, command
+lazy from bridge.cli.status_steps import print_status_once, watch_status
 
 
 @command
@@ -44,8 +45,6 @@ def status(
         raise click.UsageError(
             "--watch needs a terminal, and cannot be combined with --json or --vault"
         )
-    from bridge.cli.status_steps import print_status_once, watch_status
-
     if not watch:
         sys.exit(print_status_once(options, name, ask_vault=ask_vault, wide=wide, whole=whole))
     try:

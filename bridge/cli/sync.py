@@ -1,12 +1,9 @@
 """The command ``sync``, which rotates until nothing is left to do."""
 
-import gc
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -15,10 +12,19 @@ from bridge.cli.output import say
 from bridge.cli.shared import STDIO, Duration, Options, command, console, open_loop, print_json
 from bridge.errors import Cancelled, Exit
 from bridge.runtime import logs
-
-if TYPE_CHECKING:
-    from bridge.model.cycle.plan import Plan
-    from bridge.model.cycle.plan_file import PlanFile
+lazy from bridge.decide.commands.selection import SecretSelection
+lazy from bridge.model.cycle.leadership import LEADER_LEASE_TTL
+lazy from bridge.model.cycle.plan import Plan
+lazy from bridge.model.cycle.plan_file import PlanFile
+lazy from bridge.publish import SinkDispatcher
+lazy from bridge.publish.vault_status import VaultStatusSink
+lazy from bridge.report.instance_holds import instance_holds_json
+lazy from bridge.report.status.exits import sync_exit_code
+lazy from bridge.report.status.origin import has_leases, print_leader
+lazy from bridge.report.status.table import print_status, status_json
+lazy from bridge.report.terminal.progress import unfinished_work_message
+lazy from bridge.runtime.text_files import MIB, decode, read_bytes
+lazy from bridge.servers.vault import Vault
 
 
 @command
@@ -59,16 +65,6 @@ def sync(
     With names, it waits for those secrets alone, and only they and the holds of the whole instance
     decide the exit code. If it leads, it still finishes the rollouts of the others.
     """
-    with _gc_paused_for_imports():
-        import bridge.loop.controller  # noqa: F401 - for `open_loop`
-        from bridge.decide.commands.selection import SecretSelection
-        from bridge.model.cycle.leadership import LEADER_LEASE_TTL
-        from bridge.publish import SinkDispatcher
-        from bridge.publish.vault_status import VaultStatusSink
-        from bridge.report.status.exits import sync_exit_code
-        from bridge.report.terminal.progress import unfinished_work_message
-        from bridge.servers.vault import Vault
-
     if file and apply_fields:
         raise click.UsageError("--plan and --apply-fields exclude each other")
     if file and names:
@@ -113,10 +109,6 @@ def sync(
 
 
 def _print_result(options: Options, plan: Plan | None, *, finished: bool, leader: str) -> None:
-    from bridge.report.instance_holds import instance_holds_json
-    from bridge.report.status.origin import has_leases, print_leader
-    from bridge.report.status.table import print_status, status_json
-
     conditions = plan.conditions if plan else ()
     holds = plan.holds if plan else ()
     if options.as_json:
@@ -133,22 +125,8 @@ def _why_unfinished(*, is_interrupted: bool, is_answered: bool) -> str:
     return "Other secrets are not finished in time." if is_answered else "Not finished in time."
 
 
-@contextmanager
-def _gc_paused_for_imports() -> Iterator[None]:
-    """Spare the garbage collector the search through modules, which live until the exit."""
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.freeze()
-        gc.enable()
-
-
 def _read_plan_file(file: Path) -> PlanFile:
     """Read a plan file. Raises ``click.UsageError`` if it is unreadable or invalid."""
-    from bridge.model.cycle.plan_file import PlanFile
-    from bridge.runtime.text_files import MIB, decode, read_bytes
-
     try:
         return PlanFile.read(
             decode(read_bytes(sys.stdin.buffer if file == STDIO else file, limit=256 * MIB))

@@ -20,7 +20,6 @@ from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
 from math import inf
-from typing import TYPE_CHECKING
 
 from bridge.config import Configuration
 from bridge.decide.commands.selection import SecretSelection
@@ -60,9 +59,7 @@ from bridge.servers.label_writes import update_state_config_if_exists
 from bridge.servers.rechecks import PeriodicLoginChecks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-
-if TYPE_CHECKING:
-    from bridge.model.cycle.plan_file import PlanFile
+lazy from bridge.model.cycle.plan_file import PlanFile
 
 CREDENTIAL_LOOKUP_INTERVAL = 3600.0
 """Seconds between look-ups of the expiry of the bridge's own credential, if `http` is set."""

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from bridge.apply.actions import Applier
 from bridge.config import Configuration
@@ -44,9 +43,9 @@ from bridge.runtime.logs import Log
 from bridge.runtime.processes import this_host
 from bridge.servers.label_writes import store_refused_writes, update_state_config_if_exists
 from bridge.servers.vault.background import BackgroundWrites
-
-if TYPE_CHECKING:
-    from bridge.model.cycle.plan_file import PlanFile
+lazy from bridge.decide.preview import only_planned
+lazy from bridge.decide.preview.forecast import forecast_changes
+lazy from bridge.model.cycle.plan_file import PlanFile
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,9 +231,6 @@ class Reconciler:
         Raises ``PlanDiffers``. This bridge becomes the leader before it reads the servers, so that
         no other bridge acts in between.
         """
-        from bridge.decide.preview.forecast import forecast_changes  # noqa: PLC0415 - only for plans
-        from bridge.model.cycle.plan_file import PlanFile  # noqa: PLC0415 - only for plans
-
         if not self.try_to_lead():
             raise PlanDiffers(
                 f"the bridge on {self._wiring.lead.leader} leads, and carries out changes as it"
@@ -416,8 +412,6 @@ class Reconciler:
         reviewed, world, plan = self._reviewed, cycle.world, cycle.plan
         if reviewed is None:
             return cycle
-        from bridge.decide.preview import only_planned  # noqa: PLC0415 - only for plans
-
         reviewed_world = only_planned.without_unreviewed_versions(world, plan, reviewed)
         if reviewed_world is not world:
             plan = decide(self._desired, reviewed_world, self.memory, self._clock())

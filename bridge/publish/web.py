@@ -6,7 +6,6 @@ import threading
 import time
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from bridge.config import Configuration
@@ -17,11 +16,10 @@ from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.events import Event
 from bridge.report.http.answers import BridgeState, HttpResponse, RouteHandler
 from bridge.runtime.logs import Log, describe_traceback
-
-if TYPE_CHECKING:
-    from bridge.publish.web_server import WebServer
-    from bridge.report.metrics.exporter import Metrics
-
+lazy from bridge.publish.http_files import AutoReloadedValue, Token, server_context
+lazy from bridge.publish.routes import PUBLIC_PATHS, route_handlers
+lazy from bridge.publish.web_server import BACKLOG, WebServer
+lazy from bridge.report.metrics.exporter import Metrics
 
 LISTEN_RETRY_SECONDS = 5.0
 """Seconds before retrying to listen, if the port is taken or a file is unusable."""
@@ -68,10 +66,6 @@ class HttpSink:
             return
         self.close()
         if settings is not None:
-            # A bridge without `http` does not pay for these imports.
-            from bridge.publish.routes import route_handlers  # noqa: PLC0415
-            from bridge.report.metrics.exporter import Metrics  # noqa: PLC0415
-
             self._metrics = self._metrics or Metrics()
             self._listener = _Listener(settings, self, route_handlers(self._metrics), self._log)
 
@@ -162,10 +156,6 @@ class _Listener:
 
     def _listen(self) -> None:
         """Serve until closed. Raises ``OSError`` or ``BridgeError`` if the server cannot start."""
-        from bridge.publish.http_files import AutoReloadedValue, Token, server_context  # noqa: PLC0415
-        from bridge.publish.routes import PUBLIC_PATHS  # noqa: PLC0415
-        from bridge.publish.web_server import BACKLOG, WebServer  # noqa: PLC0415
-
         settings = self.settings
         tls_files = settings.cert_file, settings.key_file
         tls_context = (

@@ -17,6 +17,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Protocol, TextIO, cast
 
+lazy import structlog
+
 from bridge import encode
 from bridge.model.reporting.events import EVIDENCE_ONLY_EVENTS
 
@@ -108,8 +110,6 @@ def configure_for_progress_display(
     """
 
     def rendered(_logger: object, _method: str, line: Mapping[str, Any]) -> str:
-        import structlog
-
         text = write(line)
         if not text:
             raise structlog.DropEvent
@@ -122,8 +122,6 @@ def _configure(stream: Stream, level: int, render: Callable[[], list[Any]]) -> N
     unfailing = cast("TextIO", _NeverRaisingStream(stream))
 
     def configure_structlog() -> None:
-        import structlog
-
         structlog.configure(
             processors=[
                 lambda _logger, _method, line: {**_identity_fields, **line},
@@ -173,8 +171,6 @@ def logger() -> Log:
 
 class _Logger:
     def __getattr__(self, name: str) -> Any:
-        import structlog
-
         with _lock:
             while _pending_setup:
                 _pending_setup.pop()()
@@ -188,8 +184,6 @@ _pending_setup: list[Callable[[], None]] = []
 
 
 def _renderers(as_text: bool, colours: bool) -> list[Any]:
-    import structlog
-
     if as_text:
         plain = structlog.dev.plain_traceback
         return [
@@ -210,8 +204,6 @@ def _escape_control_characters(_logger: object, _method: str, line: Any) -> Any:
 
 def _drop_or_flatten_evidence(_logger: object, _method: str, line: Any) -> Any:
     """Drop evidence records whose act has its own log line, and flatten the rest for reading."""
-    import structlog
-
     record = line.pop("record", None)
     if record is None:
         return line

@@ -8,8 +8,7 @@ class Wakeup:
     """Wakes a sleeping thread from another thread or from a signal handler.
 
     It is a lock that ``wake`` releases. ``threading.Event`` is not safe here: a signal handler may
-    have interrupted one of its methods, and its inner lock is not reentrant. Before Python 3.13,
-    ``queue.SimpleQueue`` can block forever if its timeout expires before the wait starts.
+    have interrupted one of its methods, and its inner lock is not reentrant.
     """
 
     def __init__(self) -> None:

@@ -13,6 +13,9 @@ from dataclasses import dataclass
 from importlib.util import find_spec
 from typing import Any
 
+lazy import pg8000.native
+lazy import pymysql
+
 from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck, Tls
 from bridge.model.reasons import Reason
@@ -110,8 +113,6 @@ def _inconclusive_precheck_error(precheck: Precheck, cause: str, hint: str = "")
 
 def _log_in_to_postgresql(precheck: Precheck, user: str, password: str) -> None:
     """Log in to PostgreSQL; raise ``_DatabaseLoginError`` with its error if that fails."""
-    import pg8000.native  # noqa: PLC0415 - an extra
-
     context: Any = {Tls.DISABLE: False, Tls.PREFER: None, Tls.REQUIRE: True}.get(precheck.tls)
     if precheck.tls == Tls.VERIFY_FULL:
         context = client_context(precheck.ca_file)
@@ -171,8 +172,6 @@ An account is a user and a host. The server answers both cases alike, to hide wh
 
 def _log_in_to_mysql(precheck: Precheck, user: str, password: str) -> None:
     """Log in to MySQL or MariaDB; raise ``_DatabaseLoginError`` with its error if that fails."""
-    import pymysql  # noqa: PLC0415 - an extra
-
     context: ssl.SSLContext | None = None
     if precheck.tls in (Tls.REQUIRE, Tls.VERIFY_FULL):
         context = client_context(precheck.ca_file)

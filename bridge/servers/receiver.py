@@ -15,6 +15,8 @@ from contextlib import suppress
 from fnmatch import fnmatchcase
 from typing import Any
 
+lazy import apprise
+
 from bridge.errors import MessageRefused, NotDelivered
 from bridge.model.configuration.notification import Message, Receiver, Topic
 from bridge.model.configuration.settings import is_loopback
@@ -131,8 +133,6 @@ def apprise_service_for(receiver: Receiver) -> Any:
     log.propagate = False
     log.handlers = [_CaptureHandler()]
     log.setLevel(logging.WARNING)
-    import apprise  # noqa: PLC0415 - slow, see the module's docstring
-
     asset = apprise.AppriseAsset(
         app_id="vault-swarm-bridge",
         app_desc="vault-swarm-bridge",

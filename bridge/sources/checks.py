@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from math import ceil
-from typing import TYPE_CHECKING
 
 from bridge.errors import ContentRefused, Exit, VaultError, VaultRefused
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret
@@ -11,10 +10,7 @@ from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.model.text.times import duration_text
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.source import Source
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
-
+lazy from bridge.servers.vault import Vault
 
 TERMINATE_CONNECTIONS_SQL = (
     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}';"

@@ -39,7 +39,7 @@ Of a generation's labels, only those of ``Leased`` are read back.
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from bridge.keys.base import Model
 from bridge.model.configuration.desired import Content, Desired
@@ -52,9 +52,7 @@ from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document
 from bridge.model.versions.source import Identity, Source
 from bridge.sources.validation import ValidationErrors
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
+lazy from bridge.servers.vault import Vault
 
 InUse = Callable[[str, str], bool]
 """Reads the swarm and returns whether a static role's password is in use.

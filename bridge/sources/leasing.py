@@ -1,7 +1,7 @@
 """What all kinds with leases share: their base class, and the limits on the lifetime of a lease."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from bridge.errors import VaultRefused
 from bridge.keys.base import Model
@@ -13,10 +13,8 @@ from bridge.model.versions.labels import TTL
 from bridge.model.versions.source import Source
 from bridge.sources.kind import InUse, Kind, NewCredential, PreparedCredential
 from bridge.sources.validation import ValidationErrors, as_mapping
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
-    from bridge.servers.vault.leases import IssuedCredential
+lazy from bridge.servers.vault import Vault
+lazy from bridge.servers.vault.leases import IssuedCredential
 
 
 class LeasingKind[S: Source, M: Model](Kind[S, M]):

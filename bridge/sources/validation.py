@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from bridge.errors import ContentRefused
+lazy from bridge.model.content.template import render_template, template_error
 
 ValidationErrors = Iterator[tuple[tuple[str | int, ...], str]]
 """Configuration errors: the key path from the top of the file, and a message without values."""
@@ -19,9 +20,6 @@ def template_config_errors(name: str, secret: Mapping[str, Any]) -> ValidationEr
     for key in ("format", "decode"):
         if key in secret:
             yield ("secrets", name, key), "`template` defines the whole content: leave this out"
-    # Few files have a template, and jinja2 takes longer to import than most commands to run.
-    from bridge.model.content.template import template_error  # noqa: PLC0415
-
     text = secret["template"]
     error = template_error(text) if isinstance(text, str) else ""
     if error:
@@ -49,8 +47,6 @@ def credential_content_config_errors(
     errors = list(template_config_errors(name, secret))
     yield from errors
     if fields and not errors and isinstance(secret["template"], str):
-        from bridge.model.content.template import render_template  # noqa: PLC0415 - as above
-
         try:
             render_template(secret["template"], {field: field[0] for field in fields})
         except ContentRefused as error:

@@ -28,8 +28,17 @@ def imported_by(*arguments: str) -> set[str]:
 
 
 def _modules_of(*arguments: str) -> set[str]:
+    return _modules_of_python("-m", "bridge", *arguments)
+
+
+def _modules_of_wait() -> set[str]:
+    """Without a Vault, the command would end before it uses most of its lazy imports."""
+    return _modules_of_python("-c", "from bridge.cli.wait import *")
+
+
+def _modules_of_python(*arguments: str) -> set[str]:
     result = subprocess.run(
-        [sys.executable, "-X", "importtime", "-m", "bridge", *arguments],
+        [sys.executable, "-X", "importtime", *arguments],
         capture_output=True,
         text=True,
         cwd=ROOT,
@@ -83,13 +92,13 @@ def test_init_imports_no_server_where_it_writes_a_file_only(tmp_path: Path) -> N
 
 
 def test_wait_imports_nothing_that_reads_a_configuration() -> None:
-    modules = _modules_of("wait", "secret/db")
+    modules = _modules_of_wait()
     assert "bridge.cli.wait.reader" in modules
     assert modules & {"bridge.config", "bridge.sources.kind", "docker", *_READING} == set()
 
 
 def test_wait_imports_nothing_that_derives_a_status() -> None:
-    assert _modules_of("wait", "secret/db") & {"bridge.decide", "cryptography", *_WRITING} == set()
+    assert _modules_of_wait() & {"bridge.decide", "cryptography", *_WRITING} == set()
 
 
 def test_sync_imports_nothing_for_plans_and_no_library_of_an_unused_feature(config: str) -> None:

@@ -6,7 +6,7 @@ import sys
 import traceback
 from functools import partial
 from itertools import islice
-from multiprocessing import Pool
+from multiprocessing import get_context
 from pathlib import Path
 
 from tests.days.accepted import unaccepted
@@ -43,7 +43,7 @@ def play_all(rows, *, shows_timelines, **settings):
     """Return the outcomes by the rows' names. A failed row always prints its timeline."""
     outcomes = {}
     judge = partial(judged, **settings)
-    with Pool() as pool:
+    with get_context("fork").Pool() as pool:  # others cannot import from a package's __main__
         for name, outcome, breaches, timeline in pool.imap(judge, rows):
             outcomes[name] = outcome
             if breaches or shows_timelines:

@@ -77,7 +77,7 @@ def test_any_failure_fails_the_whole_run(ci, target: str) -> None:
 
 
 def test_named_stages_run_in_their_order_until_one_fails(ci) -> None:
-    run = ci("guard", "servers", "python", FAILING="test-servers")
+    run = ci("guard", "servers", "macos", FAILING="test-servers")
     assert (run.code, run.targets) == (1, ["test-guard", "test-servers"])
 
 

@@ -1,22 +1,20 @@
 """The command ``init``, which writes a first configuration and the Vault rights that it needs."""
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
 from bridge.cli.shared import Options, command
 from bridge.model.configuration.auth import METHODS
-
-if TYPE_CHECKING:
-    from bridge.setup.first_config import InitialSecret
+lazy from bridge.cli.init.questions import InitOptions
+lazy from bridge.cli.init.steps import initialize
+lazy from bridge.setup.first_config import InitialSecret
 
 
 def _parse_secrets(
     _context: click.Context, _option: click.Parameter, value: tuple[str, ...]
 ) -> tuple[InitialSecret, ...]:
-    from bridge.setup.first_config import InitialSecret
-
     try:
         return tuple(map(InitialSecret.read, value))
     except ValueError as error:
@@ -180,7 +178,4 @@ def init(options: Options, /, **given: Any) -> None:
     file. It also leaves an existing stack file, unless `--write-stack --force` is given. It prints
     no commands for a login that exists.
     """
-    from bridge.cli.init.questions import InitOptions
-    from bridge.cli.init.steps import initialize
-
     initialize(options, InitOptions(**given))

@@ -30,10 +30,11 @@ from bridge.keys.vault_variables import (
 )
 from bridge.model.configuration.settings import VaultSettings
 from bridge.setup.first_config import LOOPBACK_ADVICE, Answers, reaches_only_own_container
+lazy from bridge.cli.wait.environment import find_token, with_sudo_hint
+lazy from bridge.sidecar.stack_file import read_stack
 
 
 def _read_vault_variables() -> VaultVariables:
-
     return VaultVariables.of_operator(os.environ, prefer_agent=False)
 
 
@@ -95,8 +96,6 @@ def environment_names_other_vault_address(address: str) -> bool:
 
 def operator_token(address: str) -> str:
     """Return the token that ``vault`` would send to this address. Raises ``click.UsageError``."""
-    from bridge.cli.wait.environment import find_token, with_sudo_hint
-
     variables = _read_vault_variables()
     options = "--admin-token-env NAME or --admin-token-file FILE"
     variable = variables.variable_for("address")
@@ -143,8 +142,6 @@ def with_external_networks(given: InitOptions, answers: Answers, stack_file: Pat
             )
     present: tuple[str, ...] = ()
     if given.existing and stack_file.exists():
-        from bridge.sidecar.stack_file import read_stack
-
         # A stack that is written again, as for --publish, must not lose its way to Vault.
         with suppress(ConfigError):  # `init` is also the way to replace a broken file
             stack = read_stack(stack_file, {**os.environ, "BRIDGE_IMAGE": "any"})

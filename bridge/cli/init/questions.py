@@ -12,6 +12,7 @@ from bridge.cli.output import say
 from bridge.config import Configuration
 from bridge.model.configuration.auth import METHODS, Auth
 from bridge.setup.first_config import CREDENTIALS, PROXY_ADDRESS, Answers, InitialSecret
+lazy from bridge.cli.wait.environment import with_sudo_hint
 
 STACK, MACHINE = "stack", "machine"
 
@@ -75,8 +76,6 @@ def ask_for_address_auth_and_run_as(given: InitOptions) -> InitOptions:
     Raises ``click.UsageError`` if there is no terminal to ask on, and the address is missing.
     """
     if not (given.address or on_terminal()):
-        from bridge.cli.wait.environment import with_sudo_hint
-
         message = "--address is needed, as in https://vault.example.net:8200"
         raise click.UsageError(with_sudo_hint(message, os.environ))
     address = given.address or click.prompt("Address of Vault", err=True)

@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -33,6 +32,9 @@ from bridge.setup.first_config import (
 from bridge.sidecar import publishing
 from bridge.sidecar.guarding import is_guarded, stack_with_guard
 from bridge.sidecar.launcher import MODE, PYTHON, Launcher
+lazy from bridge.servers.swarm import Swarm
+lazy from bridge.sidecar.engine import open_engine
+lazy from bridge.sidecar.stack_file import read_stack
 
 
 def launcher_for(config: Path, answers: Answers, given: InitOptions) -> Launcher | None:
@@ -68,7 +70,6 @@ def stack_name(config: Path, answers: Answers, given: InitOptions) -> str:
 
 
 def _running_launcher() -> Launcher | None:
-
     return Launcher.of(os.environ) if was_started_by_launcher() else None
 
 
@@ -90,10 +91,7 @@ def _is_launcher_installed(launcher: Launcher) -> bool:
 
 
 def _bridge_image_name(answers: Answers) -> str:
-
     if sys.executable == PYTHON and (container := this_container()):
-        from bridge.sidecar.engine import open_engine
-
         with suppress(SwarmError), open_engine(answers.docker_host) as engine:
             return str(engine.api.inspect_container(container)["Config"]["Image"])
     return f"vault-swarm-bridge:{__version__}"
@@ -105,7 +103,6 @@ def has_guard(stack_file: Path) -> bool:
 
 
 def _file_text_or_empty(file: Path) -> str:
-
     with suppress(OSError, ValueError):
         return decode(read_bytes(file))
     return ""
@@ -195,10 +192,6 @@ def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iter
         yield from (f"  {program} check", f"  {program} run")
 
 
-if TYPE_CHECKING:
-    from bridge.servers.swarm import Swarm
-
-
 @dataclass(frozen=True, slots=True)
 class ExistingLogin:
     """The steps for the bridge's login that are done.
@@ -228,8 +221,6 @@ class ExistingLogin:
 
 def login_secret_names_in_stack_file(stack_file: Path) -> dict[str, str]:
     """Return the Docker secrets that a stack file names for the login, by their purpose."""
-    from bridge.sidecar.stack_file import read_stack
-
     with suppress(ConfigError):  # `init` is also the way to replace a broken file
         secrets = read_stack(stack_file, {**os.environ, "BRIDGE_IMAGE": "any"}).secrets.values()
         own = (secret for secret in secrets if secret.name and secret.key.startswith(PREFIX))
@@ -239,8 +230,6 @@ def login_secret_names_in_stack_file(stack_file: Path) -> dict[str, str]:
 
 def operator_swarm_client(answers: Answers) -> Swarm:
     """Return a client for the operator's engine. Raises ``click.UsageError``."""
-    from bridge.servers.swarm import Swarm
-
     try:
         host = docker_host(answers.docker_host)
     except ValueError as error:

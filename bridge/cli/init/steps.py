@@ -40,6 +40,7 @@ from bridge.setup.first_config import (
     login_secret_names_by_purpose,
     stack_text,
 )
+lazy from bridge.cli.init.apply import apply_to_vault
 
 
 def initialize(options: Options, given: InitOptions) -> None:
@@ -74,8 +75,6 @@ def initialize(options: Options, given: InitOptions) -> None:
         files |= stack_files
     steps: list[str] = []
     if given.apply:
-        from bridge.cli.init.apply import apply_to_vault
-
         written, steps = apply_to_vault(
             configuration, answers, given, login, partial(_write_files, files, given, modes)
         )

@@ -8,6 +8,9 @@ import click
 from bridge.cli.output import print_csv, say
 from bridge.cli.shared import Options, command, console, print_json
 from bridge.cli.wait import status_option
+lazy from bridge.cli.inventory.reader import read_listings
+lazy from bridge.cli.wait.environment import open_vault_with_user_token
+lazy from bridge.report.vault_status import inventory
 
 
 @command
@@ -41,10 +44,6 @@ def list_command(
     """
     if as_csv and options.as_json:
         raise click.UsageError("choose one of --csv and --json")
-    from bridge.cli.inventory.reader import read_listings
-    from bridge.cli.wait.environment import open_vault_with_user_token
-    from bridge.report.vault_status import inventory
-
     with open_vault_with_user_token(os.environ) as vault:
         listings, now = read_listings(vault, prefixes, instances)
     if overdue:

@@ -11,6 +11,17 @@ import click
 
 from bridge.cli.output import say
 from bridge.cli.shared import Duration, Options, command, is_timeout_option_omitted, print_json
+lazy from bridge.cli.wait.environment import open_vault_with_user_token
+lazy from bridge.cli.wait.follow import (
+    closing_lines,
+    poll_until_final,
+    result_as_json,
+    wait_exit_code,
+    warning_if_awaited_write_is_old,
+)
+lazy from bridge.cli.wait.reader import RotationStatusReader, with_answering_swarms
+lazy from bridge.cli.wait.token import UserTokenRenewer
+lazy from bridge.runtime.clock import boot_clock
 
 
 def _parse_path(text: str) -> str:
@@ -105,18 +116,6 @@ def wait(
     """
     if fields and until != "unused":
         raise click.UsageError("--field asks about former values: add --until unused")
-    from bridge.cli.wait.environment import open_vault_with_user_token
-    from bridge.cli.wait.follow import (
-        closing_lines,
-        poll_until_final,
-        result_as_json,
-        wait_exit_code,
-        warning_if_awaited_write_is_old,
-    )
-    from bridge.cli.wait.reader import RotationStatusReader, with_answering_swarms
-    from bridge.cli.wait.token import UserTokenRenewer
-    from bridge.runtime.clock import boot_clock
-
     note = partial(say, err=True)
     with open_vault_with_user_token(os.environ) as vault:
         token = UserTokenRenewer(vault, note)

@@ -10,6 +10,7 @@ from bridge.model.content.flaws import DamageSign, Flaw
 from bridge.model.content.payload import Concealed
 from bridge.model.content.pem import Block, has_bare_blocks, read_blocks
 from bridge.model.content.public_keys import FileKeys
+lazy from bridge.model.content import pairs
 
 Files = Mapping[str, Concealed]
 
@@ -24,8 +25,6 @@ def certificate_flaws(files: Files, now: float) -> list[Flaw]:
     blocks = _blocks_by_file(files)
     if not any(blocks.values()):
         return []
-    from bridge.model.content import pairs  # noqa: PLC0415 - it imports cryptography
-
     flaws = [Flaw(sign=b.sign, file=file) for file in blocks for b in blocks[file] if b.sign]
     expired = pairs.files_with_expired_certificate(blocks, now)
     flaws += [Flaw(sign=DamageSign.EXPIRED, file=file) for file in expired]
@@ -37,8 +36,6 @@ def public_keys_in(files: Files) -> dict[str, FileKeys]:
     keys = {}
     for file, data in files.items():
         if blocks := read_blocks(data.reveal()):
-            from bridge.model.content import pairs  # noqa: PLC0415 - as above
-
             keys[file] = pairs.keys_in_file(blocks, are_bare=has_bare_blocks(data.reveal()))
     return {file: each for file, each in keys.items() if each.public_keys or each.loadable}
 

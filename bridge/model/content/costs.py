@@ -5,8 +5,6 @@ that can build a huge value or run long in a single call. Each cost function tak
 own arguments, and returns the cost or raises ``OverBudget``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, MappingView, Sized
 from typing import Any
@@ -213,6 +211,10 @@ def _codec_cost(text: object, encoding: str = "utf-8", errors: str = "") -> int:
     return _quadratic_cost(text) if slow else 0
 
 
+def _expandtabs_cost(text: object, tabsize: int = 8) -> int:
+    return checked_size(_as_str(text).count("\t") * tabsize)
+
+
 def _translate_cost(text: str, table: Any, *_args: Any, **_kwargs: Any) -> int:
     new = table.values() if isinstance(table, Mapping) else table or ()
     return checked_size(
@@ -253,11 +255,11 @@ METHOD_COSTS: dict[str, Cost] = {
     **dict.fromkeys(("lstrip", "rstrip", "strip"), _search_cost),
     **dict.fromkeys(("rfind", "rindex", "rpartition", "rsplit"), _search_cost),
     **dict.fromkeys(("decode", "encode"), _codec_cost),
-    "expandtabs": lambda text, tabsize=8: checked_size(_as_str(text).count("\t") * tabsize),
+    "expandtabs": _expandtabs_cost,
     "format": _format_cost,
     "fromkeys": lambda _type, keys, *_: per_item_cost(keys),
-    "format_map": lambda text, mapping: _format_cost(text, **mapping),
-    "join": lambda separator, items: _join_cost(items, separator),
+    "format_map": lambda text, mapping, *_: _format_cost(text, **mapping),
+    "join": lambda separator, items, *_: _join_cost(items, separator),
     "replace": _replace_cost,
     "striptags": _quadratic_cost,
     "translate": _translate_cost,

@@ -9,6 +9,7 @@ from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import ANY_FIELD, Content, Decode, Format, TrailingNewline
 from bridge.model.content.fields import fields_as_strings, from_base64, string_field_value
 from bridge.model.reasons import Reason
+lazy from bridge.model.content.template import fields_read_by_template, render_template
 
 MAX_BYTES = 511_999
 """The engine's limit for a secret: ``larger than 0 and less than 512000 bytes``."""
@@ -80,8 +81,6 @@ def fields_used(content: Content) -> frozenset[str] | None:
         if file_content.field is not None:
             used.add(file_content.field)
         elif file_content.template is not None:
-            from bridge.model.content.template import fields_read_by_template  # noqa: PLC0415 - slow import
-
             named = fields_read_by_template(file_content.template)
             if named is None:
                 return None
@@ -117,9 +116,6 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
         case Format.DOTENV:
             data = _encode_utf8(dotenv({name: string_field_value(fields, name) for name in fields}))
         case Format.TEMPLATE:
-            # Importing jinja2 takes longer than most commands run.
-            from bridge.model.content.template import render_template  # noqa: PLC0415
-
             data = _encode_utf8(render_template(content.template or "", fields))
         case Format.PKCS12:
             raise ContentRefused(Reason.FORMAT_CANNOT_HOLD, "only `pki` makes a keystore")

@@ -13,6 +13,7 @@ from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.logs import Log, describe_traceback
 from bridge.servers.vault import Vault
+lazy from bridge.publish.vault_status.writer import StatusWriter
 
 WRITE_INTERVAL = 0.5
 """Seconds between two rounds of writes; only the latest cycle in between is written."""
@@ -71,8 +72,6 @@ class _StatusWriterThread(threading.Thread):
     def __init__(
         self, vault: Vault, settings: StatusSettings, configuration: Configuration, log: Log
     ) -> None:
-        from bridge.publish.vault_status.writer import StatusWriter  # noqa: PLC0415 - only if it is on
-
         super().__init__(name="vault status", daemon=True)
         self.configuration = configuration
         self.cycles: deque[tuple[CycleReport, Configuration, float]] = deque(maxlen=1)

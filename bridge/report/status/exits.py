@@ -2,15 +2,12 @@
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from bridge.errors import Exit
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import UNREACHABLE, Reason, State
-
-if TYPE_CHECKING:  # `sync` loads nothing that only plans need
-    from bridge.model.cycle.changes import Forecast
+lazy from bridge.model.cycle.changes import Forecast
 
 
 def exit_code(plan: Plan | Forecast) -> Exit:

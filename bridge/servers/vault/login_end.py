@@ -12,6 +12,8 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
+lazy from cryptography import x509
+
 from bridge.errors import PARSE_ERRORS
 from bridge.model.configuration.auth import Auth
 from bridge.model.text.times import timestamp
@@ -110,8 +112,6 @@ def read_certificate_end(
         has_failed: Whether Vault has refused the certificate. Only then does an expired CA count,
             since it may be a cross-certificate that Vault does not need.
     """
-    from cryptography import x509  # noqa: PLC0415 - slow import
-
     try:
         chain = x509.load_pem_x509_certificates(read_text(file).encode())
     except OSError, ValueError, x509.InvalidVersion:

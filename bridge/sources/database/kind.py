@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from bridge.decide.credentials.renew import RENEW_AT_TTL_SHARE
 from bridge.errors import Exit
@@ -36,9 +36,7 @@ from bridge.sources.leasing import (
     policy_rule_to_read_mount_ttls,
 )
 from bridge.sources.validation import ValidationErrors, credential_content_config_errors
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
+lazy from bridge.servers.vault import Vault
 
 
 class DatabaseSection(Model):

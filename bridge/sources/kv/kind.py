@@ -1,7 +1,7 @@
 """The kind ``kv``: how a KV v2 path, or a tree of them, is configured, watched and read."""
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from bridge.errors import PARSE_ERRORS, Exit, VaultError, VaultRefused
 from bridge.keys.base import Model, Text
@@ -18,9 +18,7 @@ from bridge.sources.kind import BatchResult, Kind, config_keys_of
 from bridge.sources.kv.metadata import parse_kv_metadata, warning_if_deletion_is_scheduled
 from bridge.sources.kv.source import KvPath, KvPrefix
 from bridge.sources.validation import ValidationErrors, as_mapping, template_config_errors
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
+lazy from bridge.servers.vault import Vault
 
 
 class KvLeaseSection(Model):

@@ -1,7 +1,7 @@
 """The kind ``leased``: how a path of any engine is configured, watched and checked."""
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
@@ -32,10 +32,8 @@ from bridge.sources.validation import (
     credential_content_config_errors,
     misplaced_precheck_errors,
 )
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
-    from bridge.servers.vault.leases import IssuedCredential
+lazy from bridge.servers.vault import Vault
+lazy from bridge.servers.vault.leases import IssuedCredential
 
 _SYSTEM_MOUNTS = ("auth", "cubbyhole", "identity", "sys")
 _UNKNOWN_TTLS = RoleDocument(0.0, 0.0)

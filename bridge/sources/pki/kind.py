@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from ipaddress import ip_address
 from math import ceil
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
+from typing import Annotated, Any, ClassVar, Literal
 from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field
@@ -33,9 +33,8 @@ from bridge.sources.validation import (
     credential_content_config_errors,
     misplaced_precheck_errors,
 )
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
+lazy from bridge.servers.vault import Vault
+lazy from bridge.sources.pki import issuer, issuing
 
 
 def _validate_certificate_name(value: str) -> str:
@@ -129,8 +128,6 @@ class Pki(Kind[PkiRole, PkiSection]):
         self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse
     ) -> PreparedCredential | str:
         """Prepare issuing the next certificate."""
-        from bridge.sources.pki import issuing  # noqa: PLC0415 - it imports cryptography
-
         assert isinstance(action.source, PkiRole)  # noqa: S101 - narrows the type
         return PreparedCredential(issuing.prepare_certificate_issuing(vault, action, action.source))
 
@@ -138,8 +135,6 @@ class Pki(Kind[PkiRole, PkiSection]):
         """Try the templates on a made-up certificate, whose chain is as long as the role's."""
         if all(rules.template is None for rules in content.by_file.values()):
             return None
-        from bridge.sources.pki import issuing  # noqa: PLC0415 - it imports cryptography
-
         issuer = requests.read_signing_issuer(vault, source)
         return issuing.fault_with_sample_certificate(content, issuer.chain_length)
 
@@ -155,8 +150,6 @@ class Pki(Kind[PkiRole, PkiSection]):
 
     def revoked_issuer(self, vault: Vault, source: PkiRole, leased: Leased) -> str | None:
         """Look up the issuer that signed the certificate, which the role may have left since."""
-        from bridge.sources.pki import issuer  # noqa: PLC0415 - it imports cryptography
-
         return issuer.revoked_subject_in_issuer_chain(vault, source, leased.issuer)
 
     def revoke(self, vault: Vault, source: PkiRole, leased: Leased) -> None:
@@ -247,8 +240,6 @@ def check_new_certificate_would_be_valid(
 
 def check_keystore_passwords(source: PkiRole, desired: Desired) -> Iterator[Finding]:
     """Report the keystores whose password cannot be used."""
-    from bridge.sources.pki import issuing  # noqa: PLC0415 - it imports cryptography
-
     for secret in (secret for secret in desired.secrets if secret.source == source):
         try:
             issuing.read_keystore_passwords(secret.content)

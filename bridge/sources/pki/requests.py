@@ -4,7 +4,7 @@ import re
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from bridge.errors import PARSE_ERRORS, VaultError, VaultRefused
 from bridge.model.content.ca_chain import CaChain
@@ -15,9 +15,9 @@ from bridge.model.versions.documents import IssuerDocument
 from bridge.sources.checks import rounded_up_duration
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki.source import FIELDS, PkiRole
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
+lazy from bridge.servers.vault import Vault
+lazy from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL
+lazy from bridge.sources.pki import issuer
 
 REWRITE_POLICY_HINT = "write the policy again, as `vault-bridge policy --commands` prints it"
 
@@ -52,8 +52,6 @@ def certificate_lifetime(
 
     The second result is False if the lifetime rests on a guess about the server's TTLs.
     """
-    from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL  # noqa: PLC0415 - it imports hvac
-
     # Unlike in other engines, the role's TTLs replace the mount's.
     mount = vault.leases.roles.effective_ttls(source.mount, f"roles/{source.role}")
     ttl = source.ttl or role.get("ttl") or mount.default_ttl
@@ -66,8 +64,6 @@ def read_signing_issuer(
     vault: Vault, source: PkiRole, *, with_retries: bool = True
 ) -> IssuerDocument:
     """Read the issuer that signs: the configured one, or else the role's."""
-    from bridge.sources.pki import issuer  # noqa: PLC0415 - it imports cryptography
-
     role = read_pki_role(vault, source, with_retries=with_retries)
     reference = source.issuer_ref or role["issuer_ref"] or "default"
     return issuer.read_issuer_with_chain(vault, source, reference, with_retries=with_retries)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar
+from typing import Annotated, Any, ClassVar
 
 from pydantic import Field
 
@@ -32,9 +32,7 @@ from bridge.sources.checks import (
 from bridge.sources.kind import InUse, Kind, NewCredential, PreparedCredential, config_keys_of
 from bridge.sources.static.source import StaticRoles
 from bridge.sources.validation import ValidationErrors, as_mapping, credential_content_config_errors
-
-if TYPE_CHECKING:
-    from bridge.servers.vault import Vault
+lazy from bridge.servers.vault import Vault
 
 
 class StaticSection(Model):

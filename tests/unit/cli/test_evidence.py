@@ -220,7 +220,7 @@ def test_sealed_vault_gives_a_hint_on_offline_verification(
         def close(self) -> None:
             """Nothing is open."""
 
-    monkeypatch.setattr("bridge.servers.vault.Vault", Sealed)
+    monkeypatch.setattr("bridge.cli.evidence_steps.Vault", Sealed)
     config = tmp_path / "bridge.yaml"
     config.write_text(
         "vault: {address: 'http://127.0.0.1:1', auth: {method: token, token_file: t}}\n"
@@ -251,7 +251,7 @@ def test_record_written_during_verification_is_not_reported_missing(
         def close(self) -> None:
             """Nothing is open."""
 
-    monkeypatch.setattr("bridge.servers.swarm.Swarm", Growing)
+    monkeypatch.setattr("bridge.cli.evidence_steps.Swarm", Growing)
     config = tmp_path / "bridge.yaml"
     config.write_text(
         "vault: {address: 'http://127.0.0.1:1', auth: {method: token, token_file: t}}\n"

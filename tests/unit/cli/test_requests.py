@@ -7,7 +7,7 @@ from typing import Any, cast
 import pytest
 from click.testing import CliRunner, Result
 
-from bridge.cli import cli
+from bridge.cli import cli, requests
 from bridge.cli.shared import Options
 from bridge.config import Configuration
 from bridge.model.configuration.auth.token_file import TokenFile
@@ -18,8 +18,6 @@ from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.leased import UnconfirmedUser
 from bridge.model.wait_until import WaitUntil
-from bridge.operate import follow as follow_wish
-from bridge.operate import requests
 from bridge.operate.follow import RequestTimedOut
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.requests import Operator
@@ -99,9 +97,9 @@ def operator(monkeypatch: pytest.MonkeyPatch) -> _Operator:
     configuration = Configuration(desired_of("api"), servers)
     monkeypatch.setattr(Options, "load", lambda _options, **_: configuration)
     monkeypatch.setattr(requests, "Operator", lambda _swarm, _desired, **_: recorder)
-    monkeypatch.setattr(follow_wish, "wait_for_request", recorder.follow)
-    monkeypatch.setattr(follow_wish, "read_users_whose_sessions_would_stay", lambda *_: [])
-    monkeypatch.setattr(follow_wish, "is_newest_credential_tested", lambda *_: True)
+    monkeypatch.setattr(requests, "wait_for_request", recorder.follow)
+    monkeypatch.setattr(requests, "read_users_whose_sessions_would_stay", lambda *_: [])
+    monkeypatch.setattr(requests, "is_newest_credential_tested", lambda *_: True)
     return recorder
 
 
