@@ -103,7 +103,7 @@ def shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Listening
     real_pages = routes.route_handlers
     test_pages = {"/large": large, "/broken": broken, "/query": query}
     monkeypatch.setattr(
-        routes, "route_handlers", lambda metrics: {**real_pages(metrics), **test_pages}
+        web, "route_handlers", lambda metrics: {**real_pages(metrics), **test_pages}
     )
     monkeypatch.setattr(web, "LISTEN_RETRY_SECONDS", 0.05)
     server = ListeningHttpSink(tmp_path)
