@@ -166,7 +166,7 @@ MONGOSH := build/mongodb/bin/mongosh
 $(MONGOSH):
 	@echo "Downloading MongoDB, its tools and its shell ..."
 	@micromamba create --quiet --yes --prefix $(CURDIR)/build/mongodb --channel conda-forge mongodb mongo-tools nodejs=26 >/dev/null
-	@PATH="$(CURDIR)/$(@D):$$PATH" npm install --silent --global --prefix $(CURDIR)/build/mongodb --ignore-scripts --omit=optional mongosh@2.12.0
+	@PATH="$(CURDIR)/$(@D):$$PATH" npm install --silent --global --prefix $(CURDIR)/build/mongodb --ignore-scripts --omit=optional mongosh@2.14.4
 
 # Without micromamba their tests are skipped, or fail with CI=true.
 DATABASES := $(if $(shell command -v micromamba),$(MYSQL) $(OLDER_MYSQL) $(MONGOSH))

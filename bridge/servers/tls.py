@@ -25,7 +25,7 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
             bundled with ``requests``.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # As Go's clients do, trust an intermediate CA that is given. Python 3.13's default context also
+    # As Go's clients do, trust an intermediate CA that is given. Python's default context also
     # sets VERIFY_X509_STRICT, which refuses CAs that `vault` and `docker` accept.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     with _translating_pem_errors(ca_file):

@@ -184,7 +184,7 @@ class VaultServer(VaultApi):
         self._alone = alone
         listener = "tls_disable = true"
         if tls:
-            # Python 3.13's default context refuses the tests' CA, which has no keyUsage.
+            # Python's default context refuses the tests' CA, which has no keyUsage.
             self._http.mount("https://", TlsAdapter(client_context(str(tls[2]))))
             listener = f'tls_cert_file = "{tls[0]}"\n  tls_key_file = "{tls[1]}"'
         self._server: Server | None = None

@@ -16,7 +16,7 @@ def instructions(action: Callable[[], object]) -> int:
         count += 1
 
     def on_call(frame: FrameType, _event: str, _argument: Any) -> Callable[..., Any]:
-        frame.f_trace = on_instruction  # first, or Python 3.13 skips a function's first call
+        frame.f_trace = on_instruction  # first, or Python skips a function's first call
         frame.f_trace_opcodes, frame.f_trace_lines = True, False
         return on_instruction
 

@@ -249,7 +249,7 @@ def test_a_socket_that_we_may_not_use_comes_with_the_remedy(
 
 
 def test_a_private_ca_is_accepted_and_chain_and_name_are_verified(tmp_path):
-    """The CA has no keyUsage extension, which Python 3.13 refuses by default."""
+    """The CA has no keyUsage extension, which Python refuses by default."""
     ours, other = Authority(tmp_path / "ours"), Authority(tmp_path / "other")
     cert, key = map(str, ours.issue("engine"))
     context = server_context(cert, key)
