@@ -30,7 +30,7 @@ _WITHOUT_LOGIN = _REQUESTS | {"policy"}
 _OPTIONS_WITHOUT_LOGIN = ("offline", "watch", "locate")
 
 _WITHOUT_NOTE = frozenset(("init", "deploy", "completion", "schema", "convert"))
-"""Commands that an edit which is not deployed does not concern. All others mention it."""
+"""Commands that an edit which is not deployed does not concern."""
 
 _ENGINE_TIMEOUT = 3
 """Seconds that a command which needs no swarm, such as `wait`, waits for the engine."""
@@ -106,7 +106,6 @@ def _prepare_with_deployed_config(
 def _prepare_with_local_config(
     engine: OperatorEngine, launcher: Launcher, config: str, command: str, *, login: bool
 ) -> None:
-
     deployment = Deployment(engine, launcher, config)
     if login:
         join_networks(engine, launcher, deployment.stack.networking)

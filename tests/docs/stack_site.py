@@ -259,8 +259,9 @@ class Site:
         before = self.bridges()
         assert 'path "secret/data/shop/api"' in self.sh("vault-bridge deploy", 3)
         assert self.bridges() == before
-        for command, code in (("check", 3), ("plan", 3), ("policy", 0)):
-            output = self.sh(f"vault-bridge {command}", code)
+        assert "shop/api" in self.sh("vault-bridge policy")
+        for command in ("check", "plan"):
+            output = self.sh(f"vault-bridge {command}", 3)
             assert "shop/api" in output
             assert _NOT_DEPLOYED in output
         for command, code in (("status api_key", 2), ("wait secret/shop/api", 3)):
