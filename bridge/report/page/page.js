@@ -113,8 +113,9 @@
       }
       const address = location.pathname + (asked.size ? "?" + asked : "");
       const answer = await fetch(address, {cache: "no-store", signal: AbortSignal.timeout(10000)});
-      const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
-      if (!answer.ok || !isReady(fresh)) throw new Error("HTTP " + answer.status);
+      // A proxy's error page is not parsed: its styles would violate this page's policy.
+      const fresh = new DOMParser().parseFromString(answer.ok ? await answer.text() : "", "text/html");
+      if (!isReady(fresh)) throw new Error("HTTP " + answer.status);
       if (isOther(fresh)) { location.reload(); return; }
       swap(fresh);
       failures = 0;
