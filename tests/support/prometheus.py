@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import requests
 import yaml
 
 from tests.support.lab import ROOT
@@ -61,8 +62,7 @@ class Prometheus:
 
     def _is_ready(self) -> bool:
         try:
-            with urllib.request.urlopen(f"http://{self._address}/-/ready", timeout=5) as answer:
-                return bool(answer.status == 200)
+            return requests.get(f"http://{self._address}/-/ready", timeout=5).ok
         except OSError:
             return False
 

@@ -30,7 +30,8 @@ class Scrapes:
             with urllib.request.urlopen(f"{self.address}{path}", timeout=30) as answer:
                 status, body = int(answer.status), answer.read().decode()
         except urllib.error.HTTPError as error:
-            status, body = error.code, error.read().decode()
+            with error:
+                status, body = error.code, error.read().decode()
         except OSError:
             return 0, ""
         self.heard.append(body)
