@@ -201,6 +201,8 @@ def _add_python(tree: Tree) -> None:
     tree.add_folder(library, library)
     for module in ("venv", "ensurepip"):  # which an image of the bridge leaves out
         shutil.copytree(library / module, tree.at(library / module))
+    compiled = [tree.at(INTERPRETER), *tree.at(library).glob("lib-dynload/*.so")]
+    _run("strip", *map(str, compiled))  # as in Python's published images
     tree.at(Path("/usr/local/bin/python3")).symlink_to(INTERPRETER)
 
 

@@ -96,7 +96,7 @@ list_missing() {
 	picture) browser ;;
 	delivery) delivery ;;
 	backends) backends ;;
-	acceptance) delivery; backends ;;
+	acceptance) delivery; backends; need strip binutils ;;
 	machines)
 		servers
 		need qemu-system-x86_64 qemu-system-x86
