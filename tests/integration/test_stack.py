@@ -181,6 +181,7 @@ def test_stack_rotates_with_least_privilege(stack: tuple[Lab, BridgeStack]) -> N
         assert container["HostConfig"]["ReadonlyRootfs"]
         assert container["HostConfig"]["CapDrop"] in (["ALL"], ["CAP_ALL"])
     output = bridges.logs()
+    assert "guard_allowed" in output
     assert not [canary for canary in lab.canaries if canary in output]
     assert "guard_refused" not in output
 

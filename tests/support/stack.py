@@ -245,7 +245,11 @@ class BridgeStack:
     def logs(self) -> str:
         """Return the logs of the bridges and the guard."""
         return "".join(
-            docker(self._engines[c["Id"]], "logs", c["Id"])
+            subprocess.check_output(
+                ["docker", "--host", self._engines[c["Id"]].host, "logs", c["Id"]],
+                stderr=subprocess.STDOUT,  # where both write their logs
+                text=True,
+            )
             for s in ("bridge", "proxy")
             for c in self.containers(s)
         )
