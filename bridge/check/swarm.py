@@ -30,14 +30,16 @@ from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.rollout.situations.jobs import advice_for_held_job
 from bridge.decide.services.files import service_files_of
 from bridge.decide.status.hand_made import report_hand_made_secrets_in_use
-from bridge.decide.versions.adoption import why_not_adoptable
 from bridge.decide.versions.target import missing_service_message
 from bridge.errors import BridgeError, Exit, NotGranted
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.table import UNMAP_REPLACED_SECRET, USUAL_STEPS
 from bridge.model.configuration.desired import AskedBy, Desired, DesiredSecret, FileFields
 from bridge.model.configuration.desired import Mapping as ServiceMapping
-from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
+from bridge.model.configuration.hand_made_names import (
+    secret_names_by_hand_made_name,
+    why_not_adoptable,
+)
 from bridge.model.configuration.settings import Settings
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory

@@ -12,12 +12,15 @@ from bridge.cli.shared import Options, console, open_loop, print_json
 from bridge.config import Configuration
 from bridge.config.yaml_file import read_with_includes
 from bridge.decide.inputs.inferred import resolve_without_vault
-from bridge.decide.versions.adoption import adoptable_docker_secrets, why_not_adoptable
+from bridge.decide.versions.adoption import adoptable_docker_secrets
 from bridge.encode.yaml import inline
 from bridge.errors import Exit, NotGranted, VaultRefused
 from bridge.guard.rules import GuardRules
 from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
+from bridge.model.configuration.hand_made_names import (
+    secret_names_by_hand_made_name,
+    why_not_adoptable,
+)
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.requests import OperatorRequest

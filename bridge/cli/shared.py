@@ -107,6 +107,16 @@ class Options:
     log_format: str = ""
 
     @property
+    def chosen_log_level(self) -> str:
+        """The level that ``--log-level`` or ``--verbose`` asks for; empty for the default."""
+        return self.log_level or ("debug" if self.verbose else "")
+
+    @property
+    def chosen_log_format(self) -> str:
+        """The format that ``--log-format`` or ``--json`` asks for; empty for the default."""
+        return self.log_format or ("json" if self.as_json else "")
+
+    @property
     def shows_live_progress(self) -> bool:
         """Whether stderr is a terminal, and no option asks for the log there.
 
@@ -296,9 +306,7 @@ class _Command(click.Command):
         if name not in _PORTABLE and not is_linux():
             raise NeedsLinux(f"`{name}` needs Linux", hint="run it on a swarm manager")
         options: Options = ctx.obj
-        level = options.log_level or ("debug" if options.verbose else "")
-        form = options.log_format or ("json" if options.as_json else "")
-        logs.configure(level=level, form=form)
+        logs.configure(level=options.chosen_log_level, form=options.chosen_log_format)
         reads_edits = name in _COMMANDS_ON_EDITED_CONFIG
         if was_started_by_launcher():
             config = prepare_launched_command(

@@ -7,7 +7,6 @@ configured ones. Each ``check`` raises ``GuardRefusal``.
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from bridge.decide.versions.adoption import why_not_adoptable
 from bridge.guard.refusals import GuardRefusal, GuardRule, OutdatedObject
 from bridge.guard.requests import parse_secret_reference, secret_references_in, task_count_in
 from bridge.model.configuration.desired import (
@@ -17,7 +16,7 @@ from bridge.model.configuration.desired import (
     FileFields,
     may_request_secret_by_label,
 )
-from bridge.model.configuration.hand_made_names import match_hand_made_name
+from bridge.model.configuration.hand_made_names import match_hand_made_name, why_not_adoptable
 from bridge.model.cycle.leadership import leader_lease_config_name
 from bridge.model.stored.alias import (
     labels_of_other_tools,

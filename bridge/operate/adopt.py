@@ -15,10 +15,10 @@ from bridge.decide.versions.adoption import (
     adoptable_docker_secrets,
     adoption_conflict,
     hand_made_aliases,
-    why_not_adoptable,
 )
 from bridge.errors import BridgeError, ContentRefused, Exit, VaultRefused
 from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.hand_made_names import why_not_adoptable
 from bridge.model.content.flaws import flaw_warning, flaws_of
 from bridge.model.content.newlines import newline_variants, without_newline
 from bridge.model.content.payload import Concealed, render

@@ -12,11 +12,10 @@ from bridge.decide.context import Context
 from bridge.decide.decision import Decision
 from bridge.decide.hand_made import HandMadeSecret
 from bridge.decide.services.files import service_files_of
-from bridge.decide.versions.adoption import why_not_adoptable
 from bridge.model.advice.step import SERVICE, Command, Shell, Step, Steps
 from bridge.model.advice.table import USE_ALIAS_IN_STACK_FILE
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.configuration.hand_made_names import match_hand_made_name
+from bridge.model.configuration.hand_made_names import match_hand_made_name, why_not_adoptable
 from bridge.model.cycle.conditions import HandMadeUse, Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret

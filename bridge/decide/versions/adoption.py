@@ -23,7 +23,11 @@ from bridge.decide.context import Context
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Steps, Write
 from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.configuration.hand_made_names import belongs_to_other_entry, match_hand_made_name
+from bridge.model.configuration.hand_made_names import (
+    belongs_to_other_entry,
+    match_hand_made_name,
+    why_not_adoptable,
+)
 from bridge.model.cycle.actions import Annotate, backoff_key_of
 from bridge.model.cycle.memory import Backoff
 from bridge.model.cycle.world import World
@@ -79,15 +83,6 @@ def adoptable_docker_secrets(
     adoptable = (s for s in matching if swarm.may_be_adopted(s.id, instance))
     own = (s for s in adoptable if not belongs_to_other_entry(secret, s.name, owners))
     return sorted(own, key=lambda each: (each.created, each.name), reverse=True)
-
-
-def why_not_adoptable(secret: DesiredSecret) -> str:
-    """Return why a secret cannot adopt hand-made Docker secrets as versions; empty if it can."""
-    if secret.leased or secret.content.lease:
-        return f"{secret.name} is a leased credential, so it cannot adopt a secret without a lease"
-    if secret.content.files:
-        return f"{secret.name} has several files, and such a secret cannot be adopted"
-    return ""
 
 
 def adoption_conflict(instance: str, name: str, adopts: Iterable[str], swarm: SwarmView) -> str:

@@ -75,6 +75,15 @@ def match_file_names(
     return None
 
 
+def why_not_adoptable(secret: DesiredSecret) -> str:
+    """Return why a secret cannot adopt hand-made Docker secrets as versions; empty if it can."""
+    if secret.leased or secret.content.lease:
+        return f"{secret.name} is a leased credential, so it cannot adopt a secret without a lease"
+    if secret.content.files:
+        return f"{secret.name} has several files, and such a secret cannot be adopted"
+    return ""
+
+
 def may_replace_other_secret(
     file: str, entries: Iterable[FileFields], *, every_field: bool
 ) -> bool:

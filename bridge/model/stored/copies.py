@@ -19,8 +19,8 @@ from dataclasses import dataclass, field
 from typing import ClassVar
 
 from bridge.model.stored.docker_secret import SECRET, DockerSecret, intern_secret
-from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import ALIAS_OF, COPY, INSTANCE, none_if_damaged
+lazy from bridge.model.stored.secret_version import SecretVersion  # which the guard does not need
 
 
 @dataclass(frozen=True, slots=True)
