@@ -3,7 +3,7 @@
 import hashlib
 import json
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
 from fnmatch import fnmatchcase
 from functools import cached_property, lru_cache
@@ -276,6 +276,8 @@ class DesiredSecret:
         aliases: Pairs of a file and the fixed name that holds that file's newest proven version.
         stack_keys: Pairs of a stack and the key under which its Compose files refer to the secret.
         adopt_names: Names of its hand-made Docker secrets other than ``name`` and ``name_vN``.
+        adopt_variables: Pairs of a service and its variable that has the value before the move.
+            Only commands read them, so they are no part of the digest.
         config_error: A message if the configuration asks for fields that no credential of this
             source can have; otherwise empty.
         file_stack_keys, file_adopt_names: Like ``stack_keys`` and ``adopt_names``, but configured
@@ -295,6 +297,7 @@ class DesiredSecret:
     aliases: tuple[tuple[str, str], ...] = ()
     stack_keys: tuple[tuple[str, str], ...] = ()
     adopt_names: tuple[str, ...] = ()
+    adopt_variables: tuple[tuple[str, str], ...] = field(default=(), compare=False)
     file_stack_keys: tuple[tuple[str, str, str], ...] = ()
     file_adopt_names: tuple[tuple[str, str], ...] = ()
     config_error: str = ""

@@ -25,6 +25,7 @@ from bridge.model.content.public_keys import lone_halves
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
+from bridge.model.swarm.variables import VariableRecord
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import ALIAS_OF, PREFIX
 
@@ -38,7 +39,7 @@ AtRest = Callable[[str], bool]
 MANY_SERVICES = 3
 """The number of services from which a group may leave out some of a secret's services."""
 
-_SECRET, _SERVICE, _PATTERN = "secret", "service", "pattern"
+_SECRET, _SERVICE, _PATTERN, _VARIABLES = "secret", "service", "pattern", "variables"
 _VERSION_SUFFIX = re.compile(r"_v\d+(_[a-z0-9]+)?\Z")
 
 
@@ -180,6 +181,10 @@ class LinkIndex:
                 secret = swarm.secret_by_id.get(secret_id)
                 node = _docker_secret_node(secret, self._patterns) if secret else None
                 changed |= self._replace_node(secret_id, node)
+
+        for name in changed_keys(before.variables, swarm.variables):
+            node = _variables_node(name, swarm.variables.get(name, ()))
+            changed |= self._replace_node(node.keys[0], node)
 
         service_ids: set[str] = set()
         if swarm.services != before.services:
@@ -359,6 +364,13 @@ def _service_node(service_id: str, service: Service | None, tasks: Collection[Ta
         needs.update(service.secret_ids, service.docker_ids, service.previous or ())
     mounts = needs.union(*(task.secret_ids for task in tasks))
     return _GraphNode(tuple(keys), is_service=True, mounts=tuple(mounts), needs=tuple(needs))
+
+
+def _variables_node(name: str, records: Iterable[VariableRecord]) -> _GraphNode:
+    """Return the index entry that links a secret to the services with its value in a variable."""
+    services = dict.fromkeys(service_key(record.service) for record in records)
+    keys = (_VARIABLES, name), secret_key(name)
+    return _GraphNode(keys, is_managed=True, services=tuple(services))
 
 
 def _docker_secret_node(secret: DockerSecret, patterns: Iterable[str]) -> _GraphNode:

@@ -197,6 +197,7 @@ class Service:
         constraints: Its placement constraints.
         previous_as_named: ``previous`` before ``with_version_ids`` mapped it to version ids; empty
             if it was not mapped.
+        variables: The digests of its environment variables, see ``variable_digests``.
     """
 
     id: str
@@ -248,6 +249,7 @@ class Service:
     previous_as_named: tuple[str, ...] = field(default=(), compare=False)
     other_template_hashes: tuple[str, ...] = ()
     first_probe_delay: float = 0.0
+    variables: str = ""
 
     def matches_template_hash(self, stored: str) -> bool:
         """Return whether only secrets have changed in the TaskTemplate since ``stored`` was taken.
@@ -443,6 +445,7 @@ class Task:
         on_paused_node: Whether its node keeps its tasks, and takes no new ones.
         release: Fingerprint of its copy of the Spec, see ``release_hash_ignoring_force``.
         force_counter: The ``--force`` counter in its copy of the Spec.
+        variables: As for a service.
     """
 
     id: str
@@ -463,6 +466,7 @@ class Task:
     on_paused_node: bool = False
     release: str = ""
     force_counter: int = 0
+    variables: str = ""
 
     @property
     def slot_key(self) -> tuple[int, str]:

@@ -37,6 +37,7 @@ from bridge.model.swarm.health import Health, health_from
 from bridge.model.swarm.placement import Node, Unschedulable, why_unschedulable
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.task_history import TaskHistory
+from bridge.model.swarm.variables import VariableRecord
 from bridge.model.versions.labels import INSTANCE, PREFIX
 from bridge.model.versions.names import hand_made_base_names
 from bridge.model.versions.source import Identity, Source
@@ -93,6 +94,7 @@ class SwarmView:
         approvals: Approvals by secret name, from the state config.
         refusals: Refused writes by secret name, from the state config.
         fields: Requests to apply file fields at once, by secret name, from the state config.
+        variables: The variables with a secret's value, by secret name, from the state config.
         copies: The copies of versions' labels in the state config: see
             ``label_copies_in_state_config``.
         unread: Listed objects that could not be parsed.
@@ -126,6 +128,7 @@ class SwarmView:
     approvals: Mapping[str, Approval] = field(default_factory=dict)
     refusals: Mapping[str, RefusedWrite] = field(default_factory=dict)
     fields: Mapping[str, FileFieldsRequest] = field(default_factory=dict)
+    variables: Mapping[str, tuple[VariableRecord, ...]] = field(default_factory=dict)
     copies: Mapping[str, str] = field(default_factory=dict, repr=False)
     audit: AuditHead | None = None
     vault_requests: RequestLog = field(default_factory=RequestLog)

@@ -1,0 +1,71 @@
+"""The environment variables of services, which may hold a value of a secret.
+
+Only an operator's command sees variables. ``adopt`` records those with a secret's value, and the
+bridge then follows them by their digests, which the guard shows too.
+"""
+
+import hashlib
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import astuple, dataclass
+from typing import Any
+
+from bridge.model.versions.labels import PREFIX, none_if_damaged
+
+VARIABLES = f"{PREFIX}variables."
+"""Prefix of the state config's label with a secret's ``VariableRecord``s."""
+
+DIGESTS_KEY = "EnvDigests"
+"""Key that the guard adds to a task's spec or a TaskTemplate, with its ``variable_digests``."""
+
+
+def variables_of(container: Mapping[str, Any]) -> dict[str, str]:
+    """Return the variables of a ContainerSpec. Of two with one name, a task gets the last."""
+    return dict(entry.partition("=")[::2] for entry in container.get("Env") or ())
+
+
+def variable_digest(name: str, value: str) -> str:
+    """Return 16 bits that tell whether a service still has a variable.
+
+    More would let a reader confirm guessed passwords. A collision only keeps a value in use.
+    """
+    return hashlib.sha256(f"{name}={value}".encode(errors="replace")).hexdigest()[:4]
+
+
+def variable_digests(task_spec: Mapping[str, Any]) -> str:
+    """Return the digests of all variables, as one string, which a service's tasks can share."""
+    if DIGESTS_KEY in task_spec:
+        return str(task_spec[DIGESTS_KEY])
+    variables = variables_of(task_spec.get("ContainerSpec") or {})
+    return " ".join(sorted(variable_digest(*variable) for variable in variables.items()))
+
+
+@dataclass(frozen=True, order=True, slots=True)
+class VariableRecord:
+    """A variable in which ``adopt`` has found a value of a secret.
+
+    The record outlasts the variable, since `docker service rollback` brings that back.
+
+    Attributes:
+        service: Its name, which a stack that is deployed anew keeps.
+        at: When it was found, in seconds since the epoch.
+    """
+
+    service: str
+    name: str
+    digest: str
+    at: float
+
+
+def write_variable_records(records: Iterable[VariableRecord]) -> str:
+    """Serialise a secret's records for its label."""
+    return json.dumps([astuple(record) for record in sorted(records)])
+
+
+@none_if_damaged
+def read_variable_records(text: str) -> tuple[VariableRecord, ...]:
+    """Parse a secret's records from its label; None if it is damaged."""
+    return tuple(
+        VariableRecord(str(service), str(name), str(digest), float(at))
+        for service, name, digest, at in json.loads(text)
+    )
