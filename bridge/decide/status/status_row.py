@@ -10,6 +10,7 @@ from itertools import pairwise
 from bridge.decide.context import Context
 from bridge.decide.credentials.deadlines import CredentialDeadline, has_lost_credential
 from bridge.decide.rollout.binding.bindings import Binding
+from bridge.decide.rollout.reporting.findings import findings_of
 from bridge.decide.rollout.reporting.unrepaired import may_delay_update_for_long
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.content_age import MaxAgeDeadline
@@ -147,8 +148,8 @@ def services_of_secret(
         current = rollout.bindings[secret.name].current
         number = current.identity.version if current else None
         origin = origins.get(name, AskedBy.REFERENCE)
-        findings = rollout.findings[secret.name]
-        is_failing = bool(findings) and rollout.top_failure_for_secret(secret.name) is not None
+        findings = findings_of(rollout, secret.name)
+        is_failing = any(finding.state == State.DEGRADED for finding in findings)
         is_broken = is_failing and _is_broken_until_updated(rollout, secret.name)
         dead = _invalid_credential_of_service(rollout, secret.name)
         services.append(
