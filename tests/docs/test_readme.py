@@ -3,8 +3,10 @@
 import re
 import shlex
 
+import click
 import yaml
 
+from bridge.cli import cli
 from bridge.setup.first_config import Answers, InitialSecret, config_text
 from docs.man_page import all_commands
 from tests.docs.pages import yaml_blocks
@@ -14,9 +16,11 @@ from tests.support.lab import ROOT
 def test_the_commands_at_a_prompt_have_valid_arguments():
     readme = (ROOT / "README.md").read_text().replace("$version", "2")
     lines = re.findall(r"^\$ vault-bridge (.+)$", readme, re.MULTILINE)
+    # Click keeps the first help option that it makes, and only the group knows `-h`.
+    group = click.Context(cli, **cli.context_settings)
     parsed = set()
     for name, *arguments in (shlex.split(line, comments=True) for line in lines):
-        all_commands()[name].make_context(name, arguments)  # raises a usage error
+        all_commands()[name].make_context(name, arguments, group)  # raises a usage error
         parsed.add(name)
     assert parsed == {"wait", "status", "rollback"}
 
