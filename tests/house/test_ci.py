@@ -89,7 +89,21 @@ def test_each_stage_prints_its_time_even_if_it_fails(ci) -> None:
 
 @pytest.mark.parametrize("stage", ["test", "models"])
 def test_the_callers_options_reach_pytest_last(ci, stage: str) -> None:
-    assert "--randomly-seed=1 --durations=9\n" in ci(stage, PYTEST_ADDOPTS="--durations=9").output
+    output = ci(stage, PYTEST_ADDOPTS="--durations=9").output
+    assert re.search(r"output of .* --randomly-seed=\d+ --durations=9\n", output)
+
+
+def test_the_order_of_the_tests_comes_from_the_commit_and_is_printed(ci, tmp_path: Path) -> None:
+    git = ["git", "-C", tmp_path, "-c", "user.name=a", "-c", "user.email=a@example.net"]
+    subprocess.run([*git, "init", "--quiet"], check=True)
+    seeds = []
+    for message in ("one", "two"):
+        subprocess.run([*git, "commit", "--quiet", "--allow-empty", "-m", message], check=True)
+        for _ in range(2):
+            printed, used = re.findall(r"--randomly-seed=(\d+)", ci("guard").output)
+            assert printed == used
+            seeds.append(used)
+    assert seeds[0] == seeds[1] != seeds[2] == seeds[3]
 
 
 @pytest.mark.parametrize("name", ["gaurd", "", "test servers", "--help"])
