@@ -3,6 +3,8 @@
 It forwards nothing. It reads a few fields of a request, judges them by the configuration and by
 what the engine has, and writes a request of its own. It keeps no state and has no access to Vault.
 
+    process.py     the start, the signals and the reload
+    names.py       the part of the configuration that the guard gets
     server.py      the socket's file, the limits of a request, and the log
     calls.py       one method for each call of the bridge
     requests.py    the fields that are read from a body

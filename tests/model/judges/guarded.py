@@ -11,6 +11,7 @@ from unittest.mock import patch
 
 from bridge.guard import calls, shown
 from bridge.guard.engine import GuardEngineConnection
+from bridge.guard.names import read_names, write_names
 from bridge.guard.quota import TreeQuota
 from bridge.guard.refusals import EngineError, GuardRefusal
 from bridge.guard.rules import GuardRules
@@ -40,7 +41,9 @@ class GuardedWrites:
 
     def __init__(self, swarm: FakeSwarm, desired: Desired, fail: Callable[[Exception], None]):
         self._swarm = swarm
-        self._rules = GuardRules(desired, max_versions=1000)
+        self._rules = GuardRules(
+            read_names(json.loads(json.dumps(write_names(desired)))), max_versions=1000
+        )
         self._fail = fail
 
     def create_secret(
