@@ -300,6 +300,9 @@ def _build_desired_secret(
         aliases=tuple(_file_and_alias_pairs(name, secret, document)),
         stack_keys=_stack_keys_of(secret),
         adopt_names=tuple(secret.adopt_names),
+        adopt_variables=tuple(
+            (service, name) for service, names in secret.adopt_variables.items() for name in names
+        ),
         file_stack_keys=tuple((file, *pair) for file, f in listed for pair in _stack_keys_of(f)),
         file_adopt_names=tuple((file, former) for file, f in listed for former in f.adopt_names),
         config_error=missing_field_error(kind, section, content),

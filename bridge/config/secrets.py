@@ -384,6 +384,10 @@ class Secret(Model):
     in `[tls-key.7]`. `adopt` takes them over, or a rollout replaces them. `config convert` writes
     this.
     """
+    adopt_variables: dict[Text, list[Text]] = {}
+    """The variables in which services have this value now, as in `{shop_web: [API_KEY]}`.
+    `adopt --copy` copies the value from there. `config convert` writes this.
+    """
 
 
 @cache
