@@ -34,6 +34,7 @@ RECORDS = {
     for file in sorted(Path(__file__).parent.glob("releases/*/vault.json"))
 }
 ANSWERS = [(release, answer) for release, each in RECORDS.items() for answer in each["answers"]]
+WITH_OUTCOMES = since("4893797f")
 
 
 def verdicts_on(answer, documents, heartbeat):
@@ -85,7 +86,15 @@ def test_a_document_parses_whole(release, path):
     assert set(leaves(unpacked(data))) - set(leaves(asdict(document))) == set()
 
 
-@pytest.mark.parametrize("case", ANSWERS, ids=question)
+@pytest.mark.parametrize("case", [c for c in ANSWERS if c[0] in WITH_OUTCOMES], ids=question)
+def test_a_status_with_outcomes_gives_the_recorded_answer(case):
+    release, answer = case
+    documents = RECORDS[release]["documents"]
+    verdicts = verdicts_on(answer, documents, documents[HEARTBEAT])
+    assert wait_exit_code(verdicts) == answer["printed"]["exit_code"]
+
+
+@pytest.mark.parametrize("case", [c for c in ANSWERS if c[0] not in WITH_OUTCOMES], ids=question)
 def test_a_status_without_outcomes_is_no_success(case):
     release, answer = case
     documents = RECORDS[release]["documents"]
