@@ -21,6 +21,8 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
 from math import inf
 
+lazy import tenacity
+
 from bridge.config import Configuration
 from bridge.decide.commands.selection import SecretSelection
 from bridge.decide.next_cycle.cadence import (
@@ -474,17 +476,20 @@ class Loop:
         retry_until = min(
             self._clock.boot() + SWARM_ELECTION_TIMEOUT, inf if deadline is None else deadline
         )
-        while True:
-            try:
-                step = self._run_cycle_retrying_if_leadership_lost()
-            except ELECTION_ERRORS as error:
-                if self._clock.boot() >= retry_until:
-                    raise
-                self._lifecycle.log_cycle_error(error)
-                self._pause(pause_after_error(1))
-            else:
-                self._lifecycle.record_successful_cycle()
-                return step
+        step = tenacity.Retrying(
+            retry=tenacity.retry_if_exception_type(ELECTION_ERRORS),
+            stop=lambda _: self._clock.boot() >= retry_until,
+            before_sleep=self._log_failed_attempt,
+            wait=tenacity.wait_fixed(pause_after_error(1)),
+            sleep=self._pause,
+            reraise=True,
+        )(self._run_cycle_retrying_if_leadership_lost)
+        self._lifecycle.record_successful_cycle()
+        return step
+
+    def _log_failed_attempt(self, state: tenacity.RetryCallState) -> None:
+        if state.outcome and isinstance(error := state.outcome.exception(), ELECTION_ERRORS):
+            self._lifecycle.log_cycle_error(error)
 
     # --- the wait between two cycles -------------------------------------------------------------
 

@@ -1,7 +1,8 @@
 """Writes the labels of Docker secrets and of the state config, with compare-and-set."""
 
 from collections.abc import Callable, Collection, Mapping
-from contextlib import suppress
+
+lazy import tenacity
 
 from bridge.errors import NameTaken, OutOfSequence
 from bridge.model.stored.marks import labels_with_engine_errors_masked
@@ -16,10 +17,11 @@ _STATE_CONFIG_DATA = b"wishes and verdicts of vault-swarm-bridge\n"
 
 def retry_on_conflict[T](read_and_write: Callable[[], T], *, tries: int = 3) -> T:
     """Repeat a compare-and-set that another write has overtaken; the last attempt raises."""
-    for _ in range(tries - 1):
-        with suppress(OutOfSequence, NameTaken):
-            return read_and_write()
-    return read_and_write()
+    return tenacity.Retrying(
+        retry=tenacity.retry_if_exception_type((OutOfSequence, NameTaken)),
+        stop=tenacity.stop_after_attempt(tries),
+        reraise=True,
+    )(read_and_write)
 
 
 def write_labels(

@@ -18,6 +18,7 @@ from bridge.model.reasons import Reason
 from bridge.model.text.masking import MASK
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
+from bridge.runtime.retries import repeat_until_true
 from bridge.servers.vault.answers import HttpError, Json
 from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT, STANDBY_RETRY_PAUSES
 from bridge.servers.vault.roles import Roles
@@ -158,10 +159,10 @@ class Leases:
         with suppress(VaultError):
             self.revoke(lease)
         with suppress(VaultError):
-            for pause in _REVOCATION_POLL_PAUSES:
-                self._session.http.cancellation.sleep(pause)
-                if self.lease(lease) is None:
-                    return True
+            first, *pauses = _REVOCATION_POLL_PAUSES
+            sleep = self._session.http.cancellation.sleep
+            sleep(first)  # Vault revokes in the background
+            return bool(repeat_until_true(lambda: self.lease(lease) is None, pauses, sleep))
         return False
 
     def _create_custody_token(self, role: Source, meta: dict[str, str]) -> Json:
@@ -219,10 +220,9 @@ class Leases:
             raise LeaseNotRevoked(error, user) from None
 
     def _look_up_new_lease(self, lease: str, role: Source) -> Json:
-        for pause in (*STANDBY_RETRY_PAUSES, 0.0):  # a standby may not have the lease yet
-            if lookup := self.lease(lease):
-                return lookup
-            self._session.http.cancellation.sleep(pause)
+        sleep = self._session.http.cancellation.sleep  # a standby may not have the lease yet
+        if lookup := repeat_until_true(lambda: self.lease(lease), STANDBY_RETRY_PAUSES, sleep):
+            return lookup
         raise VaultRefused(
             Reason.VAULT_REFUSED,
             f"Vault does not find the lease that it has just issued for {role}",

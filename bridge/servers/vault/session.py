@@ -1,11 +1,12 @@
 """Sends requests with the bridge's token, retries reads, and replaces a dead or denied token."""
 
-import random
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Any
+
+lazy import tenacity
 
 from bridge.errors import VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
@@ -69,16 +70,16 @@ class Session:
         **options: Any,
     ) -> Any:
         send = partial(self.http.request, method, api_path, body, **options)
-        request = f"{method} {api_path}"
-        for attempt in range(READ_TRIES - 1 if retry else 0):
-            try:
-                return self._call_with_token(send, request)
-            except VaultUnreachable as error:
-                if error.hung or error.retry_after > MAX_RETRY_WAIT:
-                    raise
-                backoff = random.uniform(0.0, 0.1 * 2**attempt)  # noqa: S311 - it is no secret
-                self.http.cancellation.sleep(max(error.retry_after, backoff))
-        return self._call_with_token(send, request)
+        call = partial(self._call_with_token, send, f"{method} {api_path}")
+        if not retry:
+            return call()
+        return tenacity.Retrying(
+            retry=tenacity.retry_if_exception(_may_pass_soon),
+            stop=tenacity.stop_after_attempt(READ_TRIES),
+            wait=_pause_before_next_read,
+            sleep=self.http.cancellation.sleep,
+            reraise=True,
+        )(call)
 
     def _request(self, send: Callable[..., Any], request: str, token: str) -> Any:
         """Send a request; after a lasting 403, repeat it if a new login has other policies."""
@@ -123,6 +124,21 @@ class Session:
                 raise
         self.login.forget(token)
         return self._call_with_token(send, request, is_new_login=True)
+
+
+def _may_pass_soon(error: BaseException) -> bool:
+    return (
+        isinstance(error, VaultUnreachable)
+        and not error.hung
+        and error.retry_after <= MAX_RETRY_WAIT
+    )
+
+
+def _pause_before_next_read(state: tenacity.RetryCallState) -> float:
+    """Return a random backoff, or Vault's ``Retry-After`` if that is longer."""
+    error = state.outcome.exception() if state.outcome else None
+    asked_for = error.retry_after if isinstance(error, VaultUnreachable) else 0.0
+    return max(asked_for, tenacity.wait_random_exponential(multiplier=0.1)(state))
 
 
 def data_of(answer: Any, key: str = "data") -> Json:

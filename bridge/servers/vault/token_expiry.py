@@ -1,9 +1,9 @@
 """Finds out when a token that was handed to the bridge expires, despite all renewals."""
 
-import time
-from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
+
+lazy import tenacity
 
 from bridge.errors import PARSE_ERRORS, NotVault, VaultUnreachable
 from bridge.model.text.times import parse_nanoseconds
@@ -17,7 +17,7 @@ _PROBE_INCREMENT = 10 * 365 * 86400
 _TTL_CAPPED_WARNING = "TTL value is capped"
 """Vault's warning for a renewal that reaches the maximum TTL."""
 
-_RESTORE_PAUSES = (0.0, 0.5, 2.0)
+_RESTORE_PAUSES = (0.5, 2.0)
 """Seconds before each attempt to give a token its usual TTL again."""
 
 
@@ -100,15 +100,18 @@ def _find_maximum_expiry(api: HvacAdapter, token: Json) -> float:
 
 def _restore_ttl(api: HvacAdapter, token: Json) -> None:
     """Give a token the TTL of an ordinary renewal again, but no less than it had."""
-    for pause in _RESTORE_PAUSES:
-        time.sleep(pause)
-        with suppress(HttpError, VaultUnreachable):
-            api.tokens.renew_self(increment=max(token["creation_ttl"], token["ttl"] + 1))
-            return
-    raise TokenLeftLong(
-        "the bridge's token may have been renewed to its maximum TTL, and was not set back",
-        hint="a running bridge sets it back with its next renewal",
+    retrying = tenacity.Retrying(
+        retry=tenacity.retry_if_exception_type((HttpError, VaultUnreachable)),
+        stop=tenacity.stop_after_attempt(len(_RESTORE_PAUSES) + 1),
+        wait=tenacity.wait_chain(*map(tenacity.wait_fixed, _RESTORE_PAUSES)),
     )
+    try:
+        retrying(api.tokens.renew_self, increment=max(token["creation_ttl"], token["ttl"] + 1))
+    except tenacity.RetryError:
+        raise TokenLeftLong(
+            "the bridge's token may have been renewed to its maximum TTL, and was not set back",
+            hint="a running bridge sets it back with its next renewal",
+        ) from None
 
 
 def _parse_expire_time(token: Json) -> float:
