@@ -102,8 +102,6 @@ class VaultWatcher:
         )
         self._recent = RecentlyChangedPaths()
         self._throttle = Throttle()
-        # A session that the caller of ``Loop`` supplies need not report these.
-        self._rate_limited: Callable[[], list[str]] = getattr(vault, "take_rate_limited", list)
 
         # The answers.
         self._answers = VaultAnswers(self._units.sources, _hold_back_seconds(self._pace.brisk))
@@ -399,7 +397,7 @@ class VaultWatcher:
                     self._wake()
                 self._retry_folder_listings_if_due(now)
                 # Slow down if any request of this bridge was answered with 429.
-                if self._throttle.record_rate_limit(self._rate_limited(), now):
+                if self._throttle.record_rate_limit(self._vault.take_rate_limited(), now):
                     self._schedule.pause_until(now + PAUSE)
                     message = f"each path is read every {self.period:.0f}s for now"
                     logger().warning(Event.VAULT_THROTTLED, message=message)

@@ -41,6 +41,10 @@ class FakeVault:
         """The KV v2 client, which is this object itself."""
         return self
 
+    def take_rate_limited(self) -> list[str]:
+        """Return the paths that a rate limit has refused; it has none."""
+        return []
+
     @property
     def away(self) -> bool:
         """Whether it does not answer at all."""
