@@ -22,13 +22,7 @@ from bridge.health.endpoint import query_vault_snapshot
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.snapshot import (
-    Snapshot,
-    read_memory,
-    read_vault_view,
-    write_memory,
-    write_vault_view,
-)
+from bridge.model.cycle.snapshot import Snapshot
 from bridge.model.cycle.world import World
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import VaultView, means_vault_unavailable
@@ -36,6 +30,7 @@ from bridge.model.versions.labels import read_source, source_label
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.schedule import LONGEST_PERIOD, poll_period_per_path
+from bridge.operate.snapshot_json import read_snapshot, write_snapshot
 from bridge.servers.swarm import Swarm
 
 VAULT_TIME_BUDGET = 2.0
@@ -64,11 +59,7 @@ def snapshot_for_command(
     view = loop.vault_snapshot(VAULT_TIME_BUDGET, [read_source(label) for label in refresh])
     if view is None:
         return None
-    return {
-        **_snapshot_compatibility_fields(settings),
-        "view": write_vault_view(view),
-        "memory": write_memory(loop.memory),
-    }
+    return _snapshot_compatibility_fields(settings) | write_snapshot(view, loop.memory)
 
 
 VaultPathReader = Callable[[Sequence[Source]], VaultView]
@@ -165,15 +156,12 @@ def _fetch_snapshot(
     ):
         return None
     try:
-        view = read_vault_view(answer["view"])
-        memory = read_memory(answer["memory"])
+        snapshot = read_snapshot(answer)
     except AttributeError, KeyError, ValueError, TypeError:
         return None
-    if not any(source in view.paths for source in sources):
+    if not any(source in snapshot.view.paths for source in sources):
         return None
-    return _with_missing_sources_from_vault(
-        Snapshot(view, memory=memory), sources, settings, read_vault
-    )
+    return _with_missing_sources_from_vault(snapshot, sources, settings, read_vault)
 
 
 def _snapshot_for_configuration(

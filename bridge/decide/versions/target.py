@@ -338,8 +338,8 @@ def _current_version_in_vault(
             waits=waits,
             steps=advice_for_vault_error(document),
         )
-        if document.is_vault_unavailable and vault.again:
-            hold = replace(hold, next_read=vault.again)
+        if document.is_vault_unavailable and vault.next_read:
+            hold = replace(hold, next_read=vault.next_read)
         return unusable_version_number(document), None, hold
     number, current = secret.source.current(document, now)
     if current is None or isinstance(current, Identity):

@@ -77,7 +77,7 @@ class VaultView:
     Attributes:
         as_of: When its newest part was requested, seconds since the epoch.
         paths: The metadata or error for each of ``Desired.sources``.
-        again: When the next read is due, seconds since the epoch; None if none is scheduled.
+        next_read: When the next read is due, seconds since the epoch; None if none is scheduled.
         generations: Leases and custody tokens by the id of the generation's Docker secret.
         inferred: Whether this view was derived from the swarm, without querying Vault.
         query_times: When each of ``paths`` was queried, if that was before ``as_of``.
@@ -96,7 +96,7 @@ class VaultView:
 
     as_of: float
     paths: Mapping[Source, Document | Unreadable]
-    again: float | None = None
+    next_read: float | None = None
     generations: Mapping[str, GenerationView] = field(default_factory=dict)
     inferred: bool = False
     query_times: Mapping[Source, float] = field(default_factory=dict)

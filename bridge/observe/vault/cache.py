@@ -186,7 +186,7 @@ class VaultAnswers:
                 as_of=self._latest_sent_at + ahead,
                 # A merge reuses the keys' hashes, which are slow to compute.
                 paths={**self._followed, **answers},
-                again=retry_at,
+                next_read=retry_at,
                 query_times={}
                 if down
                 else {source: at + ahead for source, at in self._sent_at.items()},

@@ -113,7 +113,7 @@ def test_missing_snapshot_or_one_of_another_release_is_not_used(
     with _running(lambda *_: None):
         assert plan_from_local_snapshot(_configuration(), _never) is None
     with _running(lambda *_: WATCHED):
-        monkeypatch.setattr(daemon_client, "write_vault_view", lambda _: {"as_of": NOW, "paths": 7})
+        monkeypatch.setattr(daemon_client, "write_snapshot", lambda *_: {"view": {"paths": 7}})
         assert plan_from_local_snapshot(_configuration(), _never) is None
 
 

@@ -13,13 +13,13 @@ from bridge.errors import Exit
 from bridge.model.configuration.desired import FileFields, Mapping
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.cycle.snapshot import read_memory, write_memory
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import Gone
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import RoleDocument, Unknown, Unreadable
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, ROLL
+from bridge.operate.snapshot_json import read_snapshot, write_snapshot
 from bridge.report.metrics.definitions import HOLDS, MAXIMUM_EXPIRY, UNMAPPED
 from bridge.report.metrics.states import state_metrics
 from bridge.report.status.exits import exit_code
@@ -125,7 +125,8 @@ def test_a_dead_credential_is_not_exit_0_while_it_is_replaced():
     ("later", "alarm", "lost"), [(299, False, False), (301, True, False), (501, True, True)]
 )
 def test_a_local_command_knows_the_time_left_during_a_seal(later, alarm, lost):
-    memory = read_memory(write_memory(next_memory(CONFIGURED, Memory(), in_use(), (), NOW)))
+    remembered = next_memory(CONFIGURED, Memory(), in_use(), (), NOW)
+    memory = read_snapshot(write_snapshot(in_use().vault, remembered)).memory
     plan = decide(CONFIGURED, in_use(SEALED, Unreadable(*SEAL)), memory, NOW + later)
     assert alarms(plan) == [("api", Reason.VAULT_UNREACHABLE)] * alarm
     assert (plan.conditions[0].root_reason, plan.conditions[0].has_lost_credential) == (

@@ -19,7 +19,6 @@ from bridge.model.cycle.actions import (
 )
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.snapshot import read_vault_view, write_vault_view
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
@@ -46,6 +45,7 @@ from bridge.model.versions.labels import (
     read_source,
     source_label,
 )
+from bridge.operate.snapshot_json import read_snapshot, write_snapshot
 from bridge.sources.pki.source import PkiRole
 from tests.support.builders import (
     NOW,
@@ -218,7 +218,8 @@ def test_a_request_in_vault_is_answered_once_whatever_the_clocks_say() -> None:
 
 def test_commands_know_the_expiry_without_vault() -> None:
     world = _world(certificate(1, 1))
-    assert read_vault_view(write_vault_view(world.vault)).paths == world.vault.paths
+    sent = read_snapshot(write_snapshot(world.vault, Memory())).view
+    assert sent.paths == world.vault.paths
     inferred = infer_vault_view(desired_of(secrets=[leased("api", role=REVOKES)]), world.swarm, NOW)
     plan = _plan(replace(world, vault=inferred))
     assert not actions_of(plan, RollService)
@@ -332,7 +333,8 @@ def test_certificate_of_a_revoked_former_issuer_is_replaced_behind_a_closed_wind
     plan = plan_of(desired_of(secrets=[leased("api", role=REVOKES)], rollout=closed), world)
     assert _issue_reasons(plan) == [Reason.LEASE_VANISHED] * revoked
     assert any(DEAD in note.put for note in actions_of(plan, Annotate)) == revoked
-    assert read_vault_view(write_vault_view(world.vault)).generations == world.vault.generations
+    sent = read_snapshot(write_snapshot(world.vault, Memory())).view
+    assert sent.generations == world.vault.generations
 
 
 def test_certificate_of_the_revoked_present_issuer_is_marked_as_lost():

@@ -158,7 +158,7 @@ def test_vault_outage_is_one_entry_that_stays_equal_between_reads() -> None:
     desired = desired_of(secrets=secrets)
     world = world_of(paths)
     planned = [
-        decide(desired, replace(world, vault=replace(world.vault, again=at)), Memory(), NOW)
+        decide(desired, replace(world, vault=replace(world.vault, next_read=at)), Memory(), NOW)
         for at in (NOW + 5, NOW + 9)
     ]
     assert set(planned[0].vault_errors) == {ALL_SECRETS}

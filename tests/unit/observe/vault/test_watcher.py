@@ -41,6 +41,9 @@ class _Vault:
         self.urgent: list[KvPath] = []
         self._session = threading.local()
 
+    def take_rate_limited(self) -> list[str]:
+        return []
+
     @property
     def is_urgent(self) -> bool:
         return getattr(self._session, "is_urgent", False)
@@ -207,8 +210,8 @@ def test_outage_covers_all_paths_and_cached_answers_return_afterwards(scene: _Sc
     assert all(
         isinstance(answer, Unreadable) and answer.everywhere for answer in view.paths.values()
     )
-    assert view.again is not None
-    assert view.again > scene.clock()
+    assert view.next_read is not None
+    assert view.next_read > scene.clock()
     scene.vault.error = None
     scene.watcher.retry_within(0.0)  # as when a lease is about to expire
     scene.wait_until(lambda view: view.paths == before.paths)

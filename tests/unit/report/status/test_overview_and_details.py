@@ -134,6 +134,6 @@ def test_the_steps_after_a_short_run_follow_from_the_mark_and_not_its_text(short
 def test_the_next_read_of_a_sealed_vault_is_shown_but_changes_no_message():
     sealed = Unreadable(Reason.VAULT_UNREACHABLE, "Vault is sealed", everywhere=True)
     world = world_of(sealed, [secret_of(1)], [API])
-    plan = plan_of(desired_of("api"), replace(world, vault=replace(world.vault, again=NOW + 7)))
+    plan = plan_of(desired_of("api"), replace(world, vault=replace(world.vault, next_read=NOW + 7)))
     assert timestamp(NOW + 7) not in plan.conditions[0].message
     assert timestamp(NOW + 7) in below_the_table(plan.conditions, plan.holds)[-1]
