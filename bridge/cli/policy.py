@@ -68,7 +68,8 @@ def policy(
     `--commands` prints a shell script with the policies, the token role and the role that the
     bridge logs in as. It changes nothing itself: save the script, review it, and run it with `sh`
     as an administrator of Vault. They are all called `swarm-bridge`, or `swarm-bridge-INSTANCE` if
-    `instance` is set. `vault.policy` overrides that name.
+    `instance` is set. `vault.policy` overrides that name. The script also writes the policy of
+    `--reader`. If your token may not, it prints that command for you to pass on, and succeeds.
 
     `--engine` needs JSON output. It lists the bridge's calls of Docker's API, as for an
     authorization plugin. They are the same for every configuration, so none is read.
@@ -96,7 +97,7 @@ def policy(
         )
     elif only and (reader or requester or part):
         raise click.UsageError(
-            "--commands sets up the bridge itself: omit --reader, --requester and --part"
+            "--commands chooses the policies itself: omit --reader, --requester and --part"
         )
     elif only:
         click.echo(setup_script(desired, vault, kept), nl=False)
@@ -169,6 +170,6 @@ def _print_policy(hcl_by_name: dict[str, str], number: int | None, needs: str = 
         say(
             f"This exceeds Vault's limit of 1 MiB, so it is {len(parts)} policies:"
             f" {', '.join(hcl_by_name)}. `--part N` prints one of them, and the script of"
-            " `vault-bridge policy --commands` writes all of the bridge's own.",
+            " `vault-bridge policy --commands` writes all of the bridge's and the reader's.",
             err=True,
         )

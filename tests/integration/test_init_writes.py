@@ -137,3 +137,41 @@ def test_a_named_token_goes_to_another_address_only_with_consent(administrator, 
         assert uses_left() == 1000
         assert "secret_id: written" in init(answer="y\n").stderr
     assert init("--yes").exit_code == 0
+
+
+_READER = f"{_POLICY}-reader"
+_PASS_ON = "  vault-bridge policy --reader | vault policy write swarm-bridge-reader -\n"
+
+
+def test_the_script_keeps_the_readers_policy_up_to_date(administrator):
+    def reader_policy_after_script():
+        code, output = administrator.script()
+        assert (code, _PASS_ON in output) == (0, False), output
+        return administrator.vault.get(_READER)["policy"]
+
+    assert "shop/db" not in reader_policy_after_script()
+    administrator.run("init", "--run-as", "machine", "--force", "--secret", "db=shop/db:password")
+    assert reader_policy_after_script() == administrator.run("policy", "--reader").stdout
+    assert "shop/db" in administrator.vault.get(_READER)["policy"]
+    # A policy that is up to date needs no write, and so no other administrator.
+    administrator.limit_to(f'path "{_READER}" {{ capabilities = ["read"] }}\n')
+    reader_policy_after_script()
+
+
+@pytest.mark.parametrize("obstacle", ["no right", "control group", "hand-written policy"])
+def test_the_script_passes_on_a_readers_policy_that_it_cannot_write(administrator, obstacle):
+    vault = administrator.vault
+    if obstacle == "no right":
+        administrator.limit_to(f'path "{_READER}" {{ capabilities = ["deny"] }}\n')
+    elif obstacle == "hand-written policy":
+        vault.policy("swarm-bridge-reader", _WRITE_ONLY % "secret/*")
+    elif vault.has_namespaces():
+        administrator.limit_to(_HELD_WITHOUT_TTL % _READER)
+    else:
+        pytest.skip("HashiCorp Vault needs a licence for control groups")
+    code, output = administrator.script()
+    assert (code, _PASS_ON in output) == (0, True), output
+    assert f"written to: {_READER}" not in output
+    assert vault.get(_ROLE)["token_policies"] == ["swarm-bridge"]
+    if obstacle == "hand-written policy":
+        assert vault.get(_READER)["policy"] == _WRITE_ONLY % "secret/*"

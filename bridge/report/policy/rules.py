@@ -224,6 +224,10 @@ def bridge_token_policies(
     )
 
 
+READER_TITLE = "reading the status: the policy"
+"""The words by which the setup script recognises a reader's policy that the bridge has printed."""
+
+
 def reader_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
     """Return the HCL of the policies for reading the status in Vault, by policy name.
 
@@ -232,7 +236,7 @@ def reader_policies(desired: Desired, vault: VaultSettings) -> dict[str, str]:
 
     def header(name: str) -> list[str]:
         return [
-            f"For `vault-bridge list`, `wait` and reading the status: the policy {name}.",
+            f"For `vault-bridge list`, `wait` and {READER_TITLE} {name}.",
             "Vault applies only the most specific path. A token that also has secret/* would lose",
             "its other capabilities on these paths, and does not need this policy.",
         ]

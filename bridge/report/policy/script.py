@@ -18,6 +18,7 @@ from bridge.model.configuration.settings import (
 from bridge.model.vault.policy_rule import Rule
 from bridge.report.policy.hcl import InexpressiblePolicy, VaultWrite
 from bridge.report.policy.rules import (
+    READER_TITLE,
     credential_issuing_rules,
     custody_policy_name,
     custody_token_role_write,
@@ -27,6 +28,7 @@ from bridge.report.policy.rules import (
     login_role_write,
     namespace_commands,
     policies,
+    reader_policies,
 )
 
 _BIND = """\
@@ -91,6 +93,32 @@ read_back() {  # read_back [FIELD_AS_JSON...]
   fi
 }"""
 
+_READER = f"""\
+# The bridge works without the reader's policy. So where Vault does not let you write that one, the
+# script prints the command for somebody else, and succeeds.
+pass_on() {{
+  echo "$1 Until it is written, wait and list may not see new paths. Pass this command on:" >&2
+  echo "  $command" >&2
+}}
+write_for_readers() {{  # write_for_readers NAME COMMAND
+  path=sys/policies/acl/$1 command=$2 policy=$(cat)
+  stored=$(in_table vault read -field=policy "$path" 2>/dev/null) || stored=''
+  case $stored in
+    "$policy") return ;;
+    '' | *"{READER_TITLE} $1."*) ;;
+    *) pass_on "The policy $1 is kept, since somebody wrote it by hand or for another purpose."
+       return ;;
+  esac
+  if ! answer=$(printf '%s\\n' "$policy" | in_table vault write "$path" policy=- 2>&1); then
+    case $answer in *'Code: 403'*) ;; *) echo "$answer" >&2; exit 2 ;; esac
+    pass_on "The bridge is set up, but your token may not write the policy $1."
+  elif is_stored || {{ sleep 2 && is_stored; }}; then
+    printf '%s\\n' "$answer"
+  else
+    pass_on "The bridge is set up, but Vault does not show your token that it has the policy $1."
+  fi
+}}"""
+
 
 def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = ()) -> str:
     """Return a shell script that sets up Vault for the bridge, to be reviewed and then run.
@@ -100,6 +128,7 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
     creates no secret id. Raises ``InexpressiblePolicy``.
     """
     by_name = policies(desired, vault, kept)
+    for_readers = reader_policies(desired, vault)
     # For each role that the script writes: its field that lists policies, and the one it must list.
     roles = {}
     has_custody = vault.custody and credential_issuing_rules(desired)
@@ -118,7 +147,7 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
     lines = [
         "# Review these commands, then run them with `sh` as a Vault administrator.",
         f"# For the instance {desired.instance} they write",
-        *(f"#   the policy {name}" for name in by_name),
+        *(f"#   the policy {name}" for name in by_name | for_readers),
         *(encode.comment(f"  the role {path}") for path in roles),
         *default_policy_name_advice(desired.instance, vault),
         "set -eu",
@@ -136,7 +165,19 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
     lines += _login_setup_lines(desired, vault, kept)
     if by_name.keys() - {vault.policy, custody_policy_name(vault)}:
         lines += ["", f"echo {encode.shell(_SPLIT)} >&2"]
+    if for_readers:
+        lines += ["", _READER, *_reader_writes(for_readers, vault.namespace)]
     return "\n".join(lines) + "\n"
+
+
+def _reader_writes(hcl_by_name: dict[str, str], namespace: str | None) -> Iterator[str]:
+    """Yield the commands that write each part of the reader's policy, or pass it on."""
+    options = [f"-namespace={namespace}"] if namespace else []
+    for number, (name, hcl) in enumerate(hcl_by_name.items(), 1):
+        part = f" --part {number}" if len(hcl_by_name) > 1 else ""
+        write = encode.shell("vault", "policy", "write", *options, name, "-")
+        command = f"vault-bridge policy --reader{part} | {write}"
+        yield f"\n{encode.shell('write_for_readers', name, command)} <<'HCL'\n{hcl}HCL"
 
 
 def _checked_role_write(write: VaultWrite) -> tuple[str, str]:
