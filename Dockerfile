@@ -1,24 +1,31 @@
-# The image of the bridge: `make image`
+# The image of the bridge. `docker build` needs only a clone or its git URL, with either of Docker's
+# builders. image/build.sh also fills in the labels.
 #
-# The base is any image with glibc and CPython 3.15 or newer, with pip or the module venv. `make` passes
-# it by its digest, which a label of the image records. Nothing of it but the interpreter and
-# the libraries that are needed gets into the second stage: no shell, no package manager, no pip.
+# The base is any image with glibc and CPython 3.15 or newer, with the module venv. Nothing of it but
+# the interpreter and the libraries that are needed gets into the second stage: no shell, no package
+# manager, no pip.
 ARG BASE=python:3.15-slim
 FROM ${BASE} AS collected
-COPY requirements/run.txt image/collect.py /build/
-# The bridge's own wheel, and whatever else shall not come from the index.
-COPY build/image/wheels /build/wheels
+COPY . /source
+WORKDIR /source
 # Where an index is that is not pip's own, and other options; neither gets into the second stage.
 ARG PIP_INDEX_URL
 ARG PIP_NO_INDEX
-RUN python3 -m venv /build/pip \
- && /build/pip/bin/pip install --quiet --disable-pip-version-check --no-cache-dir --no-compile \
-      --only-binary :all: --require-hashes --find-links /build/wheels \
-      --target /build/packages -r /build/run.txt \
- && /build/pip/bin/pip install --quiet --disable-pip-version-check --no-cache-dir --no-compile \
-      --no-index --no-deps --find-links /build/wheels \
-      --target /build/own vault-swarm-bridge \
- && python3 -B /build/collect.py /tree /build/packages /build/own
+# Wheels that shall not come from the index are in build/image/wheels, if there are any.
+ENV PIP_FIND_LINKS=/source/build/image/wheels PIP_ONLY_BINARY=:all: \
+    PIP_QUIET=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PATH=/build/tools/bin:${PATH}
+RUN mkdir -p "$PIP_FIND_LINKS" \
+ && python3 -m venv /build/tools \
+ && pip install --no-compile --require-hashes -r requirements/wheel.txt \
+ && pip install --no-compile --require-hashes -r requirements/run.txt --target /build/packages
+# The build has no git, so the commit for `vault-bridge --version` comes from outside.
+ARG REVISION=unknown
+RUN if [ "$REVISION" != unknown ]; then \
+      echo "$REVISION" | sed -E 's/^(.{8})[0-9a-f]*/\1/' >bridge/revision.txt; \
+    fi \
+ && hatchling build --target wheel --directory /build/wheel \
+ && pip install --no-compile --no-index --no-deps --target /build/own /build/wheel/*.whl \
+ && python3 -B image/collect.py /tree /build/packages /build/own
 
 FROM scratch
 COPY --from=collected /tree /

@@ -267,9 +267,9 @@ lock: $(STAMP) ## Update the locked versions of all dependencies
 	$(LOCK) --extra mysql --extra postgresql pyproject.toml -o requirements/run.txt
 	$(LOCK) pyproject.toml --group dev -o requirements/dev.txt
 	for group in image site moto django; do $(LOCK) --group pyproject.toml:$$group -o requirements/$$group.txt || exit; done
+	echo hatchling | $(LOCK) - -o requirements/wheel.txt
 
 # BASE: an image with CPython 3.15 or newer, by tag or digest. IMAGE: the name of the result.
-BASE ?= python:3.15-slim
 VERSION := $(shell sed -n 's/^__version__ = "\(.*\)"/\1/p' bridge/__init__.py)
 IMAGE ?= vault-swarm-bridge:$(VERSION)
 BUILT := build/image
@@ -296,19 +296,12 @@ tag-is-version:
 image-and-tools:
 	@$(PACKAGES) python
 	@rm -rf $(BUILT)
-	@mkdir -p $(BUILT)/wheels
-	@sh image/base.sh $(BASE) >$(BUILT)/base
-	@echo "Installing the tools for the wheel and the bill of materials in $(TOOLS) ..."
+	@BASE="$(BASE)" WHEELS="$(WHEELS)" sh image/build.sh $(IMAGE) $(BUILD_OPTIONS)
+	@mkdir -p $(BUILT)
+	@docker image inspect --format '{{index .Config.Labels "org.opencontainers.image.base.name"}}' $(IMAGE) >$(BUILT)/base
+	@echo "Installing the tools for the bill of materials in $(TOOLS) ..."
 	@$(PYTHON) -m venv $(TOOLS)
 	@$(TOOLS)/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/image.txt
-	@$(TOOLS)/bin/python -m pip wheel --quiet --disable-pip-version-check --no-deps --no-build-isolation \
-		--wheel-dir $(BUILT)/wheels .
-	@[ -z "$(WHEELS)" ] || cp $(WHEELS)/*.whl $(BUILT)/wheels
-	docker build --pull=false $(BUILD_OPTIONS) --build-arg BASE=$$(cat $(BUILT)/base) \
-		--build-arg VERSION=$(lastword $(subst :, ,$(IMAGE))) \
-		--build-arg REVISION=$$(git rev-parse HEAD 2>/dev/null || echo unknown) \
-		$(if $(WHEELS),--build-arg PIP_NO_INDEX=1) $(if $(PIP_INDEX_URL),--build-arg PIP_INDEX_URL) \
-		--tag $(IMAGE) .
 	@sh image/sbom.sh $(IMAGE) $(BUILT) $(TOOLS)
 	@echo "Built $(IMAGE). To build it again on the same base: make image BASE=$$(cat $(BUILT)/base)"
 

@@ -1,13 +1,15 @@
 #!/bin/sh
-# install.sh IMAGE: puts that image's launcher into the PATH, so that `vault-bridge init` can run.
+# install.sh: builds the image, and puts its launcher into the PATH, so that `vault-bridge init` can run.
+# install.sh IMAGE: installs the launcher of an image that is built already, or in a registry.
 # install.sh --check: only checks that this machine suits it, before the image is built.
 set -eu
-image=$1
+image=${1:-}
 folder=/etc/vault-bridge
 launcher=$folder/vault-bridge
 link=/usr/local/bin/vault-bridge
 
 fail() { echo "Error: $1" >&2; exit 2; }
+command -v docker >/dev/null || fail "docker is not in the PATH: run this on a swarm manager"
 is_snap() {
   case $(command -v docker) in /snap/* | */snapd/snap/*) return 0 ;; esac
   case $(docker info --format '{{.DockerRootDir}}' 2>/dev/null) in /var/snap/*) return 0 ;; esac
@@ -21,6 +23,12 @@ if [ -e "$link" ] && [ "$(readlink -f "$link")" != "$(readlink -f "$launcher")" 
   fail "$link belongs to another installation: use that one, or remove it and repeat this"
 fi
 [ "$image" != --check ] || exit 0
+
+if [ -z "$image" ]; then
+  here=$(dirname "$0")
+  image=vault-swarm-bridge:$(sed -n 's/^__version__ = "\(.*\)"/\1/p' "$here/../bridge/__init__.py")
+  sh "$here/build.sh" "$image"
+fi
 
 if [ -e "$launcher" ] && [ -e "$folder/bridge.yml" ]; then
   # Only this launcher knows the stack's name. `deploy` updates it together with the bridge.

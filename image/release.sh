@@ -1,6 +1,6 @@
 #!/bin/sh
 # release.sh IMAGE VERSION BUILT TOOLS FOLDER: fills FOLDER with the files of a release, and their checksums.
-# BUILT has the wheel and the bill of materials of IMAGE. TOOLS is an environment with requirements/image.txt.
+# BUILT has the bill of materials of IMAGE. TOOLS is an environment with requirements/image.txt.
 set -eu
 image=$1 version=$2 built=$3 tools=$4 folder=$5
 
@@ -8,8 +8,7 @@ image=$1 version=$2 built=$3 tools=$4 folder=$5
 docker run --rm --network none "$image" --version
 
 rm -rf "$folder"
-"$tools/bin/python" -m hatchling build --target sdist --directory "$folder" >/dev/null
-cp "$built"/wheels/vault_swarm_bridge-*.whl "$folder"
+"$tools/bin/python" -m hatchling build --target sdist --target wheel --directory "$folder" >/dev/null
 
 name=$folder/vault-swarm-bridge-$version-$(docker image inspect --format '{{.Architecture}}' "$image")
 docker save "$image" >"$name.image.tar"

@@ -1,4 +1,4 @@
-"""Prints the launcher for a folder and an image. `make install` needs it before `init` can run."""
+"""Prints the launcher for a folder and an image. install.sh needs it before `init` can run."""
 
 import sys
 from pathlib import Path

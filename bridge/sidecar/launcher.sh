@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs vault-bridge from its image, on a swarm manager. `make install` or `vault-bridge init` wrote
+# Runs vault-bridge from its image, on a swarm manager. image/install.sh or `vault-bridge init` wrote
 # this file, and `vault-bridge deploy` keeps it up to date. It works through a link in your PATH.
 set -eu
 folder=@folder@

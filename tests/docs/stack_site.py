@@ -52,8 +52,9 @@ APPLY = script_of(ADD, "3. Extend the policy, and deploy")
 
 EXAMPLE, _INSTALLATION, SHOP, ROTATE = blocks(sections("README.md")["Deploy"])
 INSTALL = shlex.join(["sh", str(ROOT / "image/install.sh"), IMAGE])
-"""`make install` without the build, since a site has the image."""
-INIT, _, DEPLOY = instead(_INSTALLATION, {"make install": INSTALL}).strip().rpartition("\n")
+"""The README's `install.sh` without the build, since a site has the image."""
+_WITHOUT_BUILD = instead(_INSTALLATION, {"sh image/install.sh": INSTALL})
+INIT, _, DEPLOY = _WITHOUT_BUILD.strip().rpartition("\n")
 
 
 class Site:

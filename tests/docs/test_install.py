@@ -24,7 +24,7 @@ def _without_deploy(script):
 
 def test_make_install_builds_the_image_and_installs_it():
     commands = subprocess.check_output(["make", "-n", "install"], cwd=ROOT, text=True)
-    assert commands.index(f"--tag {IMAGE}") < commands.index(f"sh image/install.sh {IMAGE}\n")
+    assert commands.index(f"build.sh {IMAGE}") < commands.index(f"sh image/install.sh {IMAGE}\n")
 
 
 def test_both_ways_write_the_same_files_and_the_login_is_created_once(site):

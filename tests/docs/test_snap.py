@@ -24,4 +24,4 @@ def test_the_snap_is_refused_before_the_image_is_built(tmp_path, data_root, is_s
     assert result.returncode == 2 or not is_snap
 
     commands = subprocess.check_output(["make", "-n", "install"], cwd=ROOT, text=True)
-    assert commands.index(" ".join(check)) < commands.index("docker build")
+    assert commands.index(" ".join(check)) < commands.index("image/build.sh")

@@ -38,7 +38,7 @@ def test_the_steps_to_this_version_name_its_image() -> None:
 
 def test_make_tags_the_image_with_this_version() -> None:
     commands = _run("make", "--dry-run", "image", cwd=ROOT)
-    assert _TAG.findall(commands.partition("--tag")[2])[0] == __version__
+    assert _TAG.findall(commands.partition("image/build.sh")[2])[0] == __version__
 
 
 def test_a_release_needs_the_tag_of_this_version() -> None:

@@ -28,6 +28,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "vaul
 INTERPRETER = Path(sys.executable).resolve()
 
 _RUN = ROOT / "requirements/run.txt"
+_WHEEL = ROOT / "requirements/wheel.txt"
 _COLLECT = ROOT / "image/collect.py"
 
 
@@ -130,8 +131,9 @@ def _pack(tree: Path, target: Path) -> None:
 
 
 def wheels() -> Path:
-    """Return a folder with the wheels that the bridge runs with."""
-    folder = CACHE / f"wheels-{hashlib.sha256(_RUN.read_bytes()).hexdigest()[:16]}"
+    """Return a folder with the wheels that the bridge is built with, and runs with."""
+    key = hashlib.sha256(_RUN.read_bytes() + _WHEEL.read_bytes()).hexdigest()[:16]
+    folder = CACHE / f"wheels-{key}"
     with alone_in(CACHE):
         if not folder.exists():
             for old in CACHE.glob("wheels-*"):
@@ -139,6 +141,7 @@ def wheels() -> Path:
             with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
                 download = ["download", "--quiet", "--disable-pip-version-check", "--no-deps"]
                 options = ["--only-binary", ":all:", "--require-hashes", "-r", str(_RUN)]
+                options += ["-r", str(_WHEEL)]
                 _run(
                     sys.executable, "-m", "pip", *download, "--dest", f"{scratch}/wheels", *options
                 )
