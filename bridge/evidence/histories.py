@@ -40,8 +40,9 @@ class RecordedRotation:
         asked_by: The requester, from its first record.
         failures: The time, service and message of each failure.
         quarantined_at: When an operator set it aside for all services; None if none has.
-        left: The services that an operator rolled back from it, with the time and the command.
-        formers: The versions that services had before it was good.
+        operator_rollbacks: The time and the command, for each service that an operator rolled back
+            from it.
+        replaced_versions: The numbers of the versions that services had before it was good.
         failing: The services that failed on it and were not rolled back yet.
         began: When the bridge first tried to mirror or issue it; None if no record shows that.
         adopted: Whether it is a hand-made secret that was adopted, which rolls no service.
@@ -67,8 +68,8 @@ class RecordedRotation:
     asked_by: Mapping[str, object] = field(default_factory=dict)
     failures: list[tuple[float, str, str]] = field(default_factory=list)
     quarantined_at: float | None = None
-    left: dict[str, tuple[float, str]] = field(default_factory=dict)
-    formers: set[int] = field(default_factory=set)
+    operator_rollbacks: dict[str, tuple[float, str]] = field(default_factory=dict)
+    replaced_versions: set[int] = field(default_factory=set)
     failing: set[str] = field(default_factory=set)
     began: float | None = None
     adopted: bool = False
@@ -164,7 +165,7 @@ class RecordedRotation:
 
         If the records begin in the middle of its rollout, it counts from the first service in them.
         """
-        if self.began is None and self.good is not None and self.formers:
+        if self.began is None and self.good is not None and self.replaced_versions:
             return self.rolled
         return self.began
 
@@ -205,7 +206,7 @@ class RecordedRotation:
     def _add_operator_rollback(self, at: float, service: str, command: str) -> None:
         """Note that an operator set the version aside for all services, or rolled one back."""
         if service:
-            self.left.setdefault(service, (at, command))
+            self.operator_rollbacks.setdefault(service, (at, command))
         elif self.quarantined_at is None:
             self.quarantined_at = at
 
@@ -217,9 +218,9 @@ class RecordedRotation:
             self.converged = True
         elif act == Event.ROLLING:
             self.quarantined_at, self.rolled = None, self.rolled or at
-            self.left.pop(service, None)
+            self.operator_rollbacks.pop(service, None)
             if self.good is None and isinstance(former, int):
-                self.formers.add(former)
+                self.replaced_versions.add(former)
         elif act == Event.GOOD and self.good is None:
             self.good = at
 
@@ -257,7 +258,7 @@ class SecretHistory:
             number: Index of the next rotation. Returns None if the records do not show both.
         """
         rotation = self.rotations[number]
-        former = self._last_rotation_of_version(min(rotation.formers, default=0), number)
+        former = self._last_rotation_of_version(min(rotation.replaced_versions, default=0), number)
         if former is None or former.content_created_at is None or rotation.good is None:
             return None
         return rotation.good - former.content_created_at
@@ -418,7 +419,9 @@ def _mark_first_versions(rotations: Sequence[RecordedRotation], records: Iterabl
             has_version = False
         elif rotation and record.get("act") in CREATIONS and rotation.name not in created:
             created.add(rotation.name)
-            has_predecessor = bool(rotation.formers) or (rotation.issued and rotation.version > 1)
+            has_predecessor = bool(rotation.replaced_versions) or (
+                rotation.issued and rotation.version > 1
+            )
             rotation.is_first_version = not (has_version or has_predecessor or rotation.adopted)
             has_version = has_version or record.get("outcome") == "done" or not rotation.failed
 
@@ -440,7 +443,7 @@ def _add_revocation_problems_to_rotations(
     """Give each rotation the credentials that it replaces, and that were not revoked in order."""
     left = group_by_key((window.rotation, number) for window in windows for number in window.left)
     for name, rotation in rotations.items():
-        replaced = {*rotation.formers, *left.get(name, ())} - {rotation.version}
+        replaced = {*rotation.replaced_versions, *left.get(name, ())} - {rotation.version}
         if not replaced and rotation.issued:
             replaced = {rotation.version - 1}  # no service had it
         formers = (

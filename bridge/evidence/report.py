@@ -1,4 +1,10 @@
-"""The output of `vault-bridge evidence`: a table, CSV, or a Markdown page for an auditor."""
+"""The output of `vault-bridge evidence`: a table, CSV, or a Markdown page for an auditor.
+
+The table and the CSV have one row for each record. The page has one row for each *rotation*: all
+records about one version of a secret, which ``histories.py`` gathers. A rotation is *good* once
+every service has baked on the version, and *complete* if no revocation of a former credential has
+failed or is unconfirmed either.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -257,10 +263,8 @@ def _max_age_violations(
     """Yield the secrets that exceeded ``max_age`` in the period, and those not judged."""
     late, judged = set[str](), set[str]()
     for history in histories:
-        limit, ages = (
-            report.limits.get(history.secret),
-            list(_content_ages_to_check_against_max_age(history, report)),
-        )
+        limit = report.limits.get(history.secret)
+        ages = list(_content_ages_to_check_against_max_age(history, report))
         if limit and any(age is not None and age > limit for age in ages):
             late.add(history.secret)
         elif limit and None not in ages:
@@ -277,7 +281,8 @@ def _content_ages_to_check_against_max_age(
 ) -> Iterator[float | None]:
     """Yield the age of each version when it was replaced in the period, or at the period's end."""
     for number, rotation in enumerate(history.rotations):
-        if rotation.formers and rotation.good and rotation.good >= (report.wanted.since or 0):
+        became_good_in_period = rotation.good and rotation.good >= (report.wanted.since or 0)
+        if rotation.replaced_versions and became_good_in_period:
             yield history.age_of_replaced_content(number)
     if history.unused is None and history.forgotten is None:
         created = history.rotation_with_oldest_content_in_use.content_created_at
@@ -576,12 +581,12 @@ def _rollout_result_text(rotation: RecordedRotation) -> str:
 def _operator_rollback_suffix(rotation: RecordedRotation) -> str:
     """Return who rolled services back from a version, or set it aside while none had to move."""
     if rotation.quarantined_at is not None:
-        verb = "rolled back" if rotation.left else "set aside"
+        verb = "rolled back" if rotation.operator_rollbacks else "set aside"
         return f", then {verb} by an operator {_timestamp_or_dash(rotation.quarantined_at)}"
-    if not rotation.left:
+    if not rotation.operator_rollbacks:
         return ""
-    at, command = min(rotation.left.values())
-    services = markdown(", ".join(sorted(rotation.left)))
+    at, command = min(rotation.operator_rollbacks.values())
+    services = markdown(", ".join(sorted(rotation.operator_rollbacks)))
     return f", then rolled back on {services} by {markdown_code(command)} {_timestamp_or_dash(at)}"
 
 

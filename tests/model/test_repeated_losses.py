@@ -32,7 +32,7 @@ def test_password_that_vault_rotates_on_time_does_not_count_as_a_loss() -> None:
     model.rolled_back_by_hand(name="a")
     model.all_credentials_are_lost(first="mq", gap=2)
     model.time_passes(times=10)
-    assert len(model.look().versions_of("default", "db")[0].leased.vanished) == 2
+    assert len(model.look().versions_of("default", "db")[0].leased.earlier_losses) == 2
     model.teardown()
 
 

@@ -286,7 +286,7 @@ def recent_credential_loss_times(version: SecretVersion, context: Context) -> li
     A new version gets these times in a label. Only those within the last ``LOSS_COUNT_WINDOW``
     seconds are returned.
     """
-    times = version.leased.vanished if version.leased else ()
+    times = version.leased.earlier_losses if version.leased else ()
     event_time = context.memory.event_time
     after = context.now - LOSS_COUNT_WINDOW
     return [at for at in times if event_time(version.id, parse_seconds(at), context.now) > after]
@@ -307,8 +307,8 @@ def is_credential_loss_unrecorded(
     if generation.max_expiry is not None and generation.max_expiry <= context.now:
         return False  # nor a static password that Vault rotated at the end of its period
     # A replacement that failed has counted the loss already.
-    losses_then = generation.stored.leased.vanished if generation.stored.leased else ()
-    losses_now = newest.leased.vanished if newest.leased else ()
+    losses_then = generation.stored.leased.earlier_losses if generation.stored.leased else ()
+    losses_now = newest.leased.earlier_losses if newest.leased else ()
     return set(losses_now) <= set(losses_then)
 
 

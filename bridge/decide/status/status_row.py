@@ -254,7 +254,9 @@ def _invalid_credential_ids(binding: Binding, rollout: ServiceRollout) -> set[st
     # has a new entry in ``vanished``.
     for newer, older in pairwise(binding.target.versions):
         if newer.leased and older.leased and newer.identity.version == older.identity.version + 1:
-            is_replacement = not set(newer.leased.vanished) <= set(older.leased.vanished)
+            is_replacement = not set(newer.leased.earlier_losses) <= set(
+                older.leased.earlier_losses
+            )
             if is_replacement:
                 dead_ids.add(older.id)
     return dead_ids

@@ -42,8 +42,8 @@ class VersionDecision:
 
     Attributes:
         targets: The ``SecretTarget`` of each configured secret, in the configuration's order.
-        unlimited: The same as ``targets``, but still with the create actions that a backoff
-            postpones.
+        unlimited: The ``targets`` before any backoff. If a create action has just failed, a hold
+            replaces it in ``targets``, while this still says what Vault's answers call for.
         frozen: Whether many secrets are missing in Vault at once. Nothing is removed or revoked
             then (I9).
         decision: The actions that create versions now, and the holds of the secrets that must wait.
@@ -83,28 +83,26 @@ def choose_versions(
         targets: The ``SecretTarget`` of each secret, which already says what credential to issue.
         frozen: Whether many secrets are missing in Vault at once.
     """
-    unlimited = tuple(
-        _with_versions_to_compare(_with_config_applied_to_create_action(t, context), context)
-        for t in targets
-    )
+    configured = (_with_config_applied_to_create_action(target, context) for target in targets)
+    due = tuple(_with_versions_to_compare(target, context) for target in configured)
     if context.swarm.unread:
-        unlimited = tuple(with_unparsed_secret_hold(target, context.swarm) for target in unlimited)
-    chosen = tuple(_with_creation_delayed_after_failure(target, context) for target in unlimited)
+        due = tuple(with_unparsed_secret_hold(target, context.swarm) for target in due)
+    chosen = tuple(_with_creation_delayed_after_failure(target, context) for target in due)
     missing = hold_if_many_secrets_missing(chosen)
     holds = [target.hold for target in chosen if target.hold]
     held = {target.secret.name for target in chosen if target.hold and not target.create}
-    strays = (
-        r for r in orphaned_file_removals(context.instance, context.swarm) if r.secret not in held
-    )  # I9
+    # Files without their version are removed, but none while their secret is held (I9).
+    orphans = orphaned_file_removals(context.instance, context.swarm)
+    removals = (removal for removal in orphans if removal.secret not in held)
     decision = Decision(
         chains=(
-            *each_action_in_own_chain(*strays, *content_date_label_writes(chosen, context.world)),
+            *each_action_in_own_chain(*removals, *content_date_label_writes(chosen, context.world)),
             *_version_creation_actions(chosen, context),
         ),
         holds=(*([missing] if missing else []), *holds, *unparsed_object_holds(context.swarm)),
         wake=tuple(hold.until for hold in holds if hold.until),
     )
-    return VersionDecision(targets=chosen, unlimited=unlimited, frozen=frozen, decision=decision)
+    return VersionDecision(targets=chosen, unlimited=due, frozen=frozen, decision=decision)
 
 
 def _with_config_applied_to_create_action(target: SecretTarget, context: Context) -> SecretTarget:
@@ -112,10 +110,7 @@ def _with_config_applied_to_create_action(target: SecretTarget, context: Context
 
     - If the secret's configuration has an error, a hold replaces the action.
     - If the secret has aliases, the action that issues a credential is marked ``aliased``.
-    - Services may be set to skip an update that changes none of their files. The action then lists
-      the older versions that they may keep instead. A version is listed only if it was made with
-      the configured format and other content settings, since whoever changes these expects a
-      rollout.
+    - With ``on_unchanged: skip``, the action lists the versions that services may stay on.
     """
     secret, create, swarm = target.secret, target.create, context.swarm
     if secret.config_error:
@@ -124,32 +119,33 @@ def _with_config_applied_to_create_action(target: SecretTarget, context: Context
     if secret.aliases and isinstance(create, MintGeneration):
         return replace(target, create=replace(create, aliased=True))
     if context.rollout.skips_unchanged and isinstance(create, CreateSecret):
-        needed = (v for v in target.versions if v.id in swarm.needed_secret_ids and not v.leased)
-        keepable = [v for v in needed if v.shape == secret.content.for_files(v.files).shape]
-        ids = tuple(version.id for version in keepable)
-        return replace(
-            target,
-            create=replace(
-                create, keepable=ids, kept=_unchanged_files_kept_by_services(keepable, swarm)
-            ),
-        )
+        return replace(target, create=_with_versions_to_stay_on(create, target, swarm))
     return target
 
 
-def _unchanged_files_kept_by_services(
-    versions: Iterable[SecretVersion], swarm: SwarmView
-) -> tuple[tuple[str, StoredFile], ...]:
-    """Return the older Docker secrets that services keep because a file has not changed.
+def _with_versions_to_stay_on(
+    create: CreateSecret, target: SecretTarget, swarm: SwarmView
+) -> CreateSecret:
+    """Return the action with the Docker secrets that it compares the new version's bytes with.
 
-    Say that the file `ca` has the same bytes in v1 and v2, and v2 is among ``versions``. A service
-    that takes only `ca` may skip the update to v2. It keeps v1's Docker secret for `ca`, even if
-    the rest of v1 is removed. Each item of the result is a file's name and such a Docker secret.
+    A service skips an update that changes none of its files. Say that the file `ca` has the same
+    bytes in v1, v2 and the new v3. A service that takes only `ca` may stay on v2, which is
+    therefore ``keepable``. If it has skipped v2 already, it still has v1's Docker secret for `ca`,
+    even if the rest of v1 is removed. That Docker secret *stands in* for v2's, and is ``kept``.
     """
-    ids = {
-        file_id for version in versions for file_id in version.unchanged & swarm.standing_in_files
-    }
-    secrets = (swarm.secret_by_id[file_id] for file_id in sorted(ids & swarm.secret_by_id.keys()))
-    return tuple((s.labels.get(FILE, ""), StoredFile(s.id, s.name)) for s in secrets)
+    needed = (v for v in target.versions if v.id in swarm.needed_secret_ids and not v.leased)
+    # Whoever changes the format or another content setting expects a rollout.
+    keepable = [v for v in needed if v.shape == target.secret.content.for_files(v.files).shape]
+    unchanged_ids = {file_id for version in keepable for file_id in version.unchanged}
+    stand_in_ids = unchanged_ids & swarm.standing_in_files
+    stand_ins = (
+        swarm.secret_by_id[id_] for id_ in sorted(stand_in_ids) if id_ in swarm.secret_by_id
+    )
+    return replace(
+        create,
+        keepable=tuple(version.id for version in keepable),
+        kept=tuple((s.labels.get(FILE, ""), StoredFile(s.id, s.name)) for s in stand_ins),
+    )
 
 
 def _with_versions_to_compare(target: SecretTarget, context: Context) -> SecretTarget:
@@ -176,10 +172,11 @@ def _with_versions_to_compare(target: SecretTarget, context: Context) -> SecretT
         unmirrored.append(readable[number])
     # The new version replaces those that have worked on some service, and are in use or not yet
     # declared unused or retired.
-    left_ids = _version_ids_used_and_not_yet_retired(target)
+    unretired_ids = _version_ids_used_and_not_yet_retired(target)
     # A version that has worked nowhere may hold the new password, with a typo in another field.
     proven = (version for version in target.all_versions if version.counts_as_working_anywhere)
-    outgoing = tuple(v for v in proven if v.id in context.swarm.used_secret_ids or v.id in left_ids)
+    used_ids = context.swarm.used_secret_ids
+    outgoing = tuple(v for v in proven if v.id in used_ids or v.id in unretired_ids)
     create = replace(
         create,
         preceding=preceding,
@@ -194,12 +191,14 @@ def _version_ids_used_and_not_yet_retired(target: SecretTarget) -> set[str]:
     """Return the ids of the versions that services had, and that are not yet unused or retired."""
     last_good = next((version for version in target.versions if version.counts_as_working), None)
     had_ids = {entry.id for version in target.all_versions for entry in version.replaces}
-    left_ids = set()
+    unretired_ids = set()
     for version in target.versions:
         is_retired = version.leased.is_retiring_or_invalid if version.leased else version.unused
         if (version.id in had_ids or version is last_good) and not is_retired:
-            left_ids.add(version.id)
-    return left_ids | _replaced_adopted_version_ids(last_good, target) if last_good else left_ids
+            unretired_ids.add(version.id)
+    if last_good:
+        unretired_ids |= _replaced_adopted_version_ids(last_good, target)
+    return unretired_ids
 
 
 def _replaced_adopted_version_ids(last_good: SecretVersion, target: SecretTarget) -> set[str]:

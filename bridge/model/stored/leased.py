@@ -61,6 +61,19 @@ REVOKE_WITHOUT_GRACE = "now"
 class Leased:
     """The credential of a generation, as stored in the labels of its Docker secret.
 
+    Three labels record how it ends. The first row that applies gives its state:
+
+    ============ ===================================================================================
+    ``gone_at``  Its end is confirmed, whoever caused it. Nothing is left to renew or revoke.
+    ``retiring`` The bridge renews it no more, and revokes it or lets it expire.
+    ``dead``     It does not work, as after a refused login, though Vault may still have it. It is
+                 replaced, and then retired.
+    none         It counts as valid until Vault answers otherwise.
+    ============ ===================================================================================
+
+    A lease that somebody else revokes has none of them until the bridge has confirmed its end.
+    The next generation records that loss in ``earlier_losses``.
+
     Attributes:
         role: The name of its Vault role.
         lease: The lease id; empty without a lease. It is never shown, since the id is all that
@@ -71,8 +84,8 @@ class Leased:
         at_once: ``now`` to revoke without ``grace``, ``first`` to revoke even while services use
             it; otherwise empty.
         tries: The number of generations issued since the last good one, including this one.
-        vanished: When earlier leases were found to be gone although the bridge had not revoked
-            them; only the recent times are kept.
+        earlier_losses: When leases of earlier generations were found to be gone although the
+            bridge had not revoked them; only the recent times. It says nothing about this one.
         user: The database user name, which is not secret; empty if unknown.
         ttl: The lease's initial TTL in seconds; 0 if only the role has it.
         serial: For a certificate: its serial number.
@@ -101,7 +114,7 @@ class Leased:
     gone_at: str = ""
     at_once: str = ""
     tries: int = 1
-    vanished: tuple[str, ...] = ()
+    earlier_losses: tuple[str, ...] = ()
     user: str = ""
     ttl: int = 0
     serial: str = ""
@@ -147,7 +160,7 @@ class Leased:
             gone_at=labels.get(EXPIRED_OR_REVOKED, ""),
             at_once=labels.get(REVOKE_AT_ONCE, ""),
             tries=int(tries) if tries.isdecimal() else 1,
-            vanished=tuple(labels[VANISHED].split(",")) if labels.get(VANISHED) else (),
+            earlier_losses=tuple(labels[VANISHED].split(",")) if labels.get(VANISHED) else (),
             user=labels.get(USER, ""),
             ttl=int(ttl) if ttl.isdecimal() else 0,
             serial=labels.get(SERIAL, ""),

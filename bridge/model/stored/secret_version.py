@@ -203,7 +203,7 @@ class SecretVersion:
         ]
         texts += [block.at for block in self.blocks.values()]
         if self.leased:
-            texts += [self.leased.retiring, *self.leased.vanished]
+            texts += [self.leased.retiring, *self.leased.earlier_losses]
         timer_starts = frozenset((self.created, *(parse_seconds(text) for text in texts if text)))
         object.__setattr__(self, "events", tuple((self.id, date) for date in timer_starts))
 

@@ -356,7 +356,7 @@ def test_labels_are_read_as_far_as_they_make_sense() -> None:
         gone_at="",
         at_once="now",
         tries=2,
-        vanished=("t1", "t2"),
+        earlier_losses=("t1", "t2"),
     )
     assert credential.is_retiring_or_invalid
     damaged = Leased.read({**both, TRIES: "-1"})
