@@ -146,12 +146,12 @@ _MESSAGES = {
 def problems_from_pydantic(source: YamlDocument, error: ValidationError) -> Iterator[ConfigProblem]:
     """Yield a problem for each pydantic error, at its key in the file."""
     for detail in error.errors(include_url=False, include_input=False):
-        key = _yaml_key_of_pydantic_location(source.data, detail["loc"])
+        key = key_as_written(source.data, detail["loc"])
         yield source.problem(key, _message_for_pydantic_error(key, detail["type"], detail))
 
 
-def _yaml_key_of_pydantic_location(data: Any, location: tuple[str | int, ...]) -> Key:
-    """Turn pydantic's location into the file's: union tags and ``[key]`` are not in the file."""
+def key_as_written(data: Any, location: tuple[str | int, ...]) -> Key:
+    """Turn a location in the models into the file's, which has no union tags and no ``[key]``."""
     key: list[str | int] = []
     for position, part in enumerate(location):
         is_last = position == len(location) - 1

@@ -2,10 +2,11 @@
 
 from typing import Any
 
+from bridge.keys.base import KeyErrors
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import StatusSettings, VaultSettings
 from bridge.sources.kv.source import KvPath, KvPrefix
-from bridge.sources.validation import ValidationErrors, as_mapping
+from bridge.sources.validation import as_mapping
 
 DEFAULT_MOUNT = StatusSettings().mount
 """The mount of a development server. In a company's Vault it often belongs to another team."""
@@ -28,7 +29,7 @@ def _mounts_of_sources(desired: Desired) -> set[str]:
 
 def default_mount_warnings(
     data: dict[str, Any], desired: Desired, vault: VaultSettings
-) -> ValidationErrors:
+) -> KeyErrors:
     """Yield a warning for each key that takes ``secret`` by default, if only others are named."""
     named = _mounts_of_sources(desired)
     if vault.trigger:

@@ -3,6 +3,7 @@
 import os
 import re
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import islice
@@ -13,15 +14,19 @@ from pydantic import ValidationError
 
 from bridge.config import schema
 from bridge.config.docker_context import docker_settings_from_environment
-from bridge.config.editor_schema import problems_from_pydantic
-from bridge.config.rules import config_warnings, cross_key_errors, missing_field_error
+from bridge.config.editor_schema import key_as_written, problems_from_pydantic
+from bridge.config.rules import config_warnings, conflicts
 from bridge.config.schema import apply_defaults, reserved_path_excludes
+from bridge.config.secret_keys import missing_field_error
 from bridge.config.secrets import (
     File,
     Lease,
+    ListedKey,
     Order,
     Secret,
     Tree,
+    conflicting_service_keys,
+    listed_service_keys,
     precheck_of,
     probes_of,
     service_rules,
@@ -29,7 +34,7 @@ from bridge.config.secrets import (
 )
 from bridge.config.yaml_file import YamlDocument, read_with_includes
 from bridge.errors import ConfigError, ConfigProblem
-from bridge.keys.base import Model
+from bridge.keys.base import Model, default_of
 from bridge.keys.locations import resolve_path_in_folder
 from bridge.keys.vault_variables import TOKEN, VaultVariables
 from bridge.model.configuration.auth import METHODS, Auth
@@ -45,14 +50,12 @@ from bridge.model.configuration.desired import (
     LeaseRules,
     Retain,
     Rollout,
-    ServiceRule,
     TrailingNewline,
     Waves,
 )
 from bridge.model.configuration.desired import Mapping as ServiceMapping
 from bridge.model.configuration.desired import Tree as DesiredTree
 from bridge.model.configuration.notification import Receiver, Topic
-from bridge.model.configuration.probe import Probe
 from bridge.model.configuration.settings import (
     AuditSettings,
     Custody,
@@ -115,31 +118,50 @@ def configuration_of(source: YamlDocument, environ: Mapping[str, str]) -> Config
         )
     )
     from_environment = fill_from_environment(source.data, environ)
-    problems = [*source.problems, *cross_key_errors(source)]
-    model = schema.document_model(kinds.KINDS)
-    document: schema.Document | None = None
+    problems = list(source.problems)
     secrets: list[DesiredSecret] = []
+    listed_keys: list[ListedKey] = []
     for batch in _split_into_secret_batches(source.data):
-        try:
-            document = model.model_validate(batch)
-        except ValidationError as error:
-            problems += problems_from_pydantic(source, error)
-        if document and not problems:
-            secrets += (
-                _build_desired_secret(*named, document, folder)
-                for named in document.secrets.items()
-            )
+        document = _valid_part(batch, source, problems)
+        secrets += (
+            _build_desired_secret(*named, document, folder) for named in document.secrets.items()
+        )
+        listed_keys += listed_service_keys(document.secrets)
+    settings = _build_settings(document, folder)
+    desired = _build_desired_state(document, tuple(secrets), listed_keys, folder)
+    names = as_mapping(source.data.get("secrets"))
+    for key, message in (
+        *conflicts(desired, settings, names),
+        *conflicting_service_keys(listed_keys),
+    ):
+        problems.append(source.problem(key_as_written(source.data, key), message))
     if problems:
         raise ConfigError(
             tuple({_blame_environment_variable(p, from_environment) for p in problems})
-        ) from None
-    assert document is not None  # noqa: S101 - without a document there are problems
-    settings = _build_settings(document, folder)
-    rules = service_rules(source.data, document.rollout.services)
-    desired = _build_desired_state(
-        document, tuple(secrets), probes_of(document.verify, folder), rules
-    )
+        )
     return Configuration(desired, settings, config_warnings(source, desired, settings), ignored)
+
+
+def _valid_part(
+    data: dict[str, Any], source: YamlDocument, problems: list[ConfigProblem]
+) -> schema.Document:
+    """Return the data without the secrets and sections that have errors; add those to ``problems``.
+
+    The rest is still checked for conflicts, so that one error does not hide an unrelated one.
+    """
+    model = schema.document_model(kinds.KINDS)
+    try:
+        return model.model_validate(data)
+    except ValidationError as error:
+        problems += problems_from_pydantic(source, error)
+        locations = [each["loc"] for each in error.errors()]
+    invalid = {key[:2] if key[:1] == ("secrets",) else key[:1] for key in locations}
+    valid = {key: section for key, section in data.items() if (key,) not in invalid}
+    secrets = as_mapping(valid.get("secrets")).items()
+    valid["secrets"] = {name: each for name, each in secrets if ("secrets", name) not in invalid}
+    with suppress(ValidationError):  # pydantic cannot locate an error in a key that is no Unicode
+        return model.model_validate({"vault": _NO_VAULT} | valid)
+    return model.model_validate({"vault": _NO_VAULT})
 
 
 def load_instance_and_docker_settings(
@@ -225,8 +247,8 @@ def _blame_environment_variable(
 def _build_desired_state(
     document: schema.Document,
     secrets: tuple[DesiredSecret, ...],
-    verify: tuple[Probe, ...],
-    rules: tuple[ServiceRule, ...],
+    listed_keys: list[ListedKey],
+    folder: Path,
 ) -> Desired:
     rollout = document.rollout
     match in_flight := rollout.max_in_flight:
@@ -254,14 +276,14 @@ def _build_desired_state(
             skips_unchanged=rollout.on_unchanged == "skip",
             guesses_workers=rollout.guess_workers,
             scales_finished_jobs=rollout.on_finished_job == "scale_to_zero",
-            services=rules,
+            services=service_rules(listed_keys, rollout.services),
             windows=tuple(Window.read(window.allow, window.tz) for window in rollout.windows),
         ),
         retain=Retain(document.retain.versions, document.retain.min_age),
         max_services=document.limits.max_services if document.limits else None,
         discovery=tuple(Grant(services, tuple(names)) for services, names in allowed.items()),
         trees=tuple(_build_desired_tree(tree, document) for tree in document.trees),
-        verify=verify,
+        verify=probes_of(document.verify, folder),
         vault_address=document.vault.address,
     )
 
@@ -305,7 +327,7 @@ def _build_desired_secret(
         ),
         file_stack_keys=tuple((file, *pair) for file, f in listed for pair in _stack_keys_of(f)),
         file_adopt_names=tuple((file, former) for file, f in listed for former in f.adopt_names),
-        config_error=missing_field_error(kind, section, content),
+        config_error=missing_field_error(kind, content),
         rotates=tuple((file, f.rotates) for file, f in listed if f.rotates is not None),
     ).with_fields([ANY_FIELD])
 
@@ -371,7 +393,9 @@ def _build_content_settings(
         template=section.template,
         decode=Decode(section.decode) if section.decode else None,
         trailing_newline=TrailingNewline(
-            section.trailing_newline or parent.trailing_newline or "keep"
+            section.trailing_newline
+            or parent.trailing_newline
+            or default_of(Content, "trailing_newline")
         ),
         template_driver=parent.template_driver or "",
         **parts,

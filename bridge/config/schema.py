@@ -1,7 +1,7 @@
 """The whole configuration as pydantic models."""
 
 import glob
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Annotated, Any, Literal, Self
 
@@ -17,7 +17,7 @@ from bridge.config.secrets import (
     Verify,
     secret_model,
 )
-from bridge.keys.base import Model, Text
+from bridge.keys.base import KeyErrors, Model, ModelWithRules, Text, default_of
 from bridge.keys.values import (
     AUTO,
     Address,
@@ -43,6 +43,11 @@ from bridge.keys.values import (
     VaultAddress,
     VaultPath,
 )
+from bridge.model.configuration import desired, settings
+from bridge.model.configuration.auth.approle import AppRole
+from bridge.model.configuration.auth.cert import CertLogin
+from bridge.model.configuration.auth.jwt import JwtLogin
+from bridge.model.configuration.notification import Receiver
 from bridge.model.configuration.window import Window as MaintenanceWindow
 from bridge.sources import kinds
 from bridge.sources.kind import AnyKind
@@ -68,7 +73,7 @@ class Defaults(Model):
     """
     lease: Lease | None = None
     """`lease` of all secrets from `database`, `static`, `leased` and `pki`."""
-    alias: bool = False
+    alias: bool = default_of(desired.Tree, "alias")
     """`alias` of all secrets and trees."""
 
 
@@ -121,11 +126,11 @@ def _drop_empty_sections(data: dict[str, Any]) -> None:
 class Status(Model):
     """Where the bridge writes the outcome of each rotation, for users without access to Docker."""
 
-    mount: VaultPath = "secret"
+    mount: VaultPath = default_of(settings.StatusSettings, "mount")
     """Mount of a KV v2 engine."""
-    prefix: VaultPath = "bridge-status"
+    prefix: VaultPath = default_of(settings.StatusSettings, "prefix")
     """Folder below the mount, used for nothing else. Give all instances the same one."""
-    annotate: bool = False
+    annotate: bool = default_of(settings.StatusSettings, "annotate")
     """Also write a summary to each KV source, as the custom metadata `vault-bridge.INSTANCE`. The
     `patch` capability for this lets the bridge change other custom metadata of those paths too."""
 
@@ -133,9 +138,9 @@ class Status(Model):
 class Requests(Model):
     """Where users without access to Docker write `approve`, `pause`, `resume` and `retry`."""
 
-    mount: VaultPath = "secret"
+    mount: VaultPath = default_of(settings.RequestSettings, "mount")
     """Mount of a KV v2 engine."""
-    prefix: VaultPath = "bridge-requests"
+    prefix: VaultPath = default_of(settings.RequestSettings, "prefix")
     """Folder below the mount, used for nothing else. Each instance reads `PREFIX/INSTANCE`."""
 
 
@@ -175,14 +180,14 @@ class AuthAppRole(Model):
     """File with the role id; read again at each login."""
     secret_id_file: Text
     """File with the secret id; read again at each login."""
-    secret_id_wrapped: bool = False
+    secret_id_wrapped: bool = default_of(AppRole, "secret_id_wrapped")
     """The file holds a response-wrapping token of the secret id. That can be unwrapped only once,
     so it works for a single start of the bridge. Do not use it for a service that restarts.
     """
-    secret_id_ttl: Duration = 2764800.0
+    secret_id_ttl: Duration = default_of(AppRole, "secret_id_ttl")
     """Lifetime of new secret ids, which `policy --commands` and `init` write to the role. With
     `0s` they do not expire."""
-    mount: AuthMount = "approle"
+    mount: AuthMount = default_of(AppRole, "mount")
     """Where the method is mounted."""
 
 
@@ -195,7 +200,7 @@ class AuthJwt(Model):
     """Role to log in as. Default: the value of `vault.policy`."""
     jwt_file: Text
     """File with the JWT; read again at each login."""
-    mount: AuthMount = "jwt"
+    mount: AuthMount = default_of(JwtLogin, "mount")
     """Where the method is mounted."""
 
 
@@ -210,7 +215,7 @@ class AuthCert(Model):
     """PEM file with the client certificate."""
     key_file: Text
     """PEM file with its key."""
-    mount: AuthMount = "cert"
+    mount: AuthMount = default_of(CertLogin, "mount")
     """Where the method is mounted."""
 
 
@@ -219,11 +224,19 @@ class Custody(Model):
 
     token_role: Role | None = None
     """Token role with which custody tokens are created. Default: the value of `vault.policy`."""
-    provisional_ttl: Duration = 600.0
+    provisional_ttl: Duration = default_of(settings.Custody, "provisional_ttl")
     """Lifetime of a custody token until the swarm has stored its accessor."""
 
 
-class Vault(Model):
+class _WithKeyPair(ModelWithRules):
+    @classmethod
+    def key_errors(cls, given: Mapping[str, Any]) -> KeyErrors:
+        for key, partner in (("cert_file", "key_file"), ("key_file", "cert_file")):
+            if key in given and partner not in given:
+                yield (key,), f"it needs `{partner}` beside it"
+
+
+class Vault(_WithKeyPair):
     """Where Vault is and how to log in."""
 
     address: VaultAddress
@@ -249,7 +262,7 @@ class Vault(Model):
     proxy: ProxyUrl | None = None
     """Outbound HTTP proxy, as in `http://proxy.example.net:3128`; or `$VAULT_PROXY_ADDR`, else
     `$VAULT_HTTP_PROXY`. The address of a `vault proxy` belongs in `address`."""
-    write_timeout: Interval = 95.0
+    write_timeout: Interval = default_of(settings.VaultSettings, "write_timeout")
     """How long Vault may take for a write, such as creating a database user. Vault's own limit is
     90s by default. Reads time out after 10s."""
     auth: Annotated[AuthToken | AuthAppRole | AuthJwt | AuthCert, Field(discriminator="method")]
@@ -269,13 +282,15 @@ class Vault(Model):
     """Accept `approve`, `pause`, `resume` and `retry` requests that are written to Vault. Off by
     default; `{}` turns it on.
     """
-    max_rps: Annotated[float, Field(gt=0, strict=False)] = 50.0
+    max_rps: Annotated[float, Field(gt=0, strict=False)] = default_of(
+        settings.VaultSettings, "max_rps"
+    )
     """Maximum number of requests per second to Vault."""
-    max_connections: Count = 4
+    max_connections: Count = default_of(settings.VaultSettings, "max_connections")
     """Maximum number of parallel connections for polling Vault."""
 
 
-class Docker(Model):
+class Docker(_WithKeyPair):
     """How to connect to the Docker engine of a swarm manager."""
 
     host: DockerHost = "unix:///var/run/docker.sock"
@@ -283,7 +298,7 @@ class Docker(Model):
     engine and TLS files that the `docker` command would use, from `$DOCKER_HOST`, `$DOCKER_CONTEXT`
     or the current context. `tcp://` without a port means 2376 with TLS and 2375 without.
     """
-    plaintext: bool = False
+    plaintext: bool = default_of(settings.DockerSettings, "plaintext")
     """Connect to a `tcp://` host without TLS. Anyone who can reach that port has root access to the
     host.
     """
@@ -293,6 +308,11 @@ class Docker(Model):
     """PEM file with the client certificate for it."""
     key_file: Text | None = None
     """PEM file with the certificate's key."""
+
+    @classmethod
+    def key_errors(cls, given: Mapping[str, Any]) -> KeyErrors:
+        """Yield those of the key pair, unless the default socket leaves it unused."""
+        return super().key_errors(given if "host" in given else {})
 
 
 class Trigger(Model):
@@ -312,7 +332,7 @@ class Poll(Model):
     1s and 30s, for about 2 requests a second in total, and checks a path more often just after it
     has changed.
     """
-    at_rest: Interval = 30.0
+    at_rest: Interval = default_of(settings.Settings, "poll_at_rest")
     """With `interval: auto`, the shortest time between two checks of a KV path, a tree or the
     definition of a role that has not just changed. A write to it is noticed up to this much later.
     Static roles, leases, `trigger` and `vault.requests` keep their pace.
@@ -337,6 +357,9 @@ class Window(Model):
         return self
 
 
+_ROLLOUT = desired.Rollout()
+
+
 class Rollout(Model):
     """How services are updated to a new version."""
 
@@ -346,33 +369,33 @@ class Rollout(Model):
     more. The next service starts once all tasks of one run the new version, and one task has done
     so for the service's `monitor` period. To wait for `bake`, use `canary` or `waves`.
     """
-    start_with_one: bool = True
+    start_with_one: bool = _ROLLOUT.starts_with_one
     """Whether only one service at a time gets a new version, until all tasks of one run it. After
     that, `max_in_flight` alone decides. Repairs and rollbacks are exempt.
     """
-    settle: Duration = 0.0
+    settle: Duration = _ROLLOUT.settle
     """How long to wait for further changes, so that they are rolled out in one update."""
-    settle_max: Duration = 300.0
+    settle_max: Duration = _ROLLOUT.settle_max
     """The longest delay that `settle` may cause."""
-    bake: Duration = 30.0
+    bake: Duration = _ROLLOUT.bake
     """How long every task must stay up on a version before it counts as good; never less than the
     service's own `monitor`. One task must also stay up for as long as its health check needs to
     fail, unless this is below 30 s. Without a check in the spec, Docker's timings are assumed."""
-    timeout: Interval = 600.0
+    timeout: Interval = _ROLLOUT.timeout
     """A rollout fails after this long without another task running on the new version."""
-    on_failure: Literal["service", "all"] = "service"
+    on_failure: Literal["service", "all"] = "all" if _ROLLOUT.rolls_back_all else "service"
     """Whether a version that failed is set aside for the failing service, or for all."""
-    on_drift: Literal["repair", "hold"] = "repair"
+    on_drift: Literal["repair", "hold"] = "hold" if _ROLLOUT.holds_drift else "repair"
     """What happens if somebody gives a service another version. `repair` changes it back. `hold`
     leaves it until the next version or `retry`.
     """
-    on_unchanged: Literal["roll", "skip"] = "skip"
+    on_unchanged: Literal["roll", "skip"] = "skip" if _ROLLOUT.skips_unchanged else "roll"
     """Whether a service is restarted for a new KV version that changes none of its files."""
-    on_finished_job: OnFinishedJob = "hold"
+    on_finished_job: OnFinishedJob = "scale_to_zero" if _ROLLOUT.scales_finished_jobs else "hold"
     """An update would run a finished job again. `hold` leaves it on its version, which stays in
     use. `scale_to_zero` updates it and sets its count to 0. Set here, that applies only to jobs
     that a deploy or swarm-cronjob starts again."""
-    guess_workers: bool = False
+    guess_workers: bool = _ROLLOUT.guesses_workers
     """Whether a service without a `kind`, health check or port counts as a worker if it keeps
     exiting with 0 on the former version too. A failing server may exit like that, and would then
     confirm a wrong value. With `false`, its secrets are `Held` until it has a `kind` or stays up.
@@ -400,15 +423,15 @@ class Limits(Model):
 class Retain(Model):
     """How many old versions are kept."""
 
-    versions: Count = 2
+    versions: Count = default_of(desired.Retain, "versions")
     """How many of each secret's newest versions are kept, including the current one. The same
     number of versions that are not set aside is kept too.
     """
-    min_age: Duration = 86400.0
+    min_age: Duration = default_of(desired.Retain, "min_age")
     """No version is removed before its Docker secret is this old."""
 
 
-class Http(Model):
+class Http(_WithKeyPair):
     """What is served over HTTP: `/` (the page), `/livez`, `/readyz`, `/metrics`, `/status.json`."""
 
     listen: Listen
@@ -436,11 +459,11 @@ class Notify(Model):
         Literal["failed", "held", "lease_danger", "overdue", "stale_deploy", "recovered", "rotated"]
     ] = []
     """The events to send. Default: all."""
-    held_after: Duration = 600.0
+    held_after: Duration = default_of(Receiver, "held_after")
     """How long a hold must last before it is reported. For a problem that already exists when this
     bridge becomes the leader, the time counts from then.
     """
-    min_interval: Duration = 300.0
+    min_interval: Duration = default_of(Receiver, "min_interval")
     """Minimum time between two messages with the same event and cause. The second message includes
     everything that happened in between.
     """
@@ -463,9 +486,9 @@ class AuditTransit(Model):
     """Mount of the transit engine."""
     key: Text
     """Name of the key, preferably of the type `ed25519`."""
-    every: Count = 100
+    every: Count = default_of(settings.TransitKey, "every")
     """Number of records after which Vault signs the chain."""
-    interval: Interval = 3600.0
+    interval: Interval = default_of(settings.TransitKey, "interval")
     """Maximum time before new records are signed."""
 
 
@@ -476,7 +499,7 @@ class Audit(Model):
     """File that records are appended to. Each is synced to disk before the next action. Without a
     file, records go only to the log.
     """
-    on_failure: Literal["warn", "hold"] = "warn"
+    on_failure: Literal["warn", "hold"] = "hold" if settings.AuditSettings().hold else "warn"
     """What happens while records cannot be written. With `warn`, rotations continue. With `hold`,
     no new one starts.
     """

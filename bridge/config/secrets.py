@@ -1,6 +1,6 @@
 """The parts of the configuration about secrets: their sources, services, checks and trees."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from pathlib import Path
 from typing import Annotated, Any, Literal, cast
@@ -8,7 +8,8 @@ from urllib.parse import unquote, urlsplit
 
 from pydantic import AfterValidator, BeforeValidator, Field, WrapValidator, create_model
 
-from bridge.keys.base import Model, Text
+from bridge.config.secret_keys import file_key_errors, secret_key_errors, tree_key_errors
+from bridge.keys.base import KeyErrors, Model, ModelWithRules, Text, default_of
 from bridge.keys.locations import resolve_path_in_folder
 from bridge.keys.values import (
     Count,
@@ -26,12 +27,18 @@ from bridge.keys.values import (
     ServicePattern,
     VaultPath,
 )
-from bridge.model.configuration.desired import MAX_FILES, PATH_PLACEHOLDER, ServiceKind, ServiceRule
+from bridge.model.configuration.desired import (
+    MAX_FILES,
+    PATH_PLACEHOLDER,
+    LeaseRules,
+    ServiceKind,
+    ServiceRule,
+)
+from bridge.model.configuration.desired import Tree as DesiredTree
 from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
 from bridge.model.versions.names import is_valid_alias, is_valid_name
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import KvTreeSection
-from bridge.sources.validation import ValidationErrors, as_mapping
 
 OnFinishedJob = Literal["hold", "scale_to_zero"]
 
@@ -58,12 +65,24 @@ class RolloutServiceKeys(ServiceKeys):
     """
 
 
+ListedKey = tuple[str, str, str, object]
+"""A secret, a service that it lists, and one of the ``ServiceKeys`` there with its value."""
+
+
+def listed_service_keys(secrets: Mapping[str, Secret]) -> Iterator[ListedKey]:
+    """Yield each of the ``ServiceKeys`` that is set below a secret."""
+    for name, secret in secrets.items():
+        for service, entries in secret.services.items():
+            pairs = ((key, getattr(entry, key)) for entry in entries for key in _KEYS)
+            yield from ((name, service, key, value) for key, value in pairs if value)
+
+
 def service_rules(
-    data: Mapping[str, Any], by_pattern: Mapping[str, RolloutServiceKeys]
+    listed_keys: Iterable[ListedKey], by_pattern: Mapping[str, RolloutServiceKeys]
 ) -> tuple[ServiceRule, ...]:
-    """Return the rules of a valid file: those below its secrets, then those for patterns."""
+    """Return the rules below the secrets, and then those for patterns."""
     by_name: dict[str, dict[str, Any]] = {}
-    for _, service, key, value in _settings_of_listed_services(data):
+    for _, service, key, value in listed_keys:
         by_name.setdefault(service, {})[key] = value
     listed = [(service, RolloutServiceKeys(**keys)) for service, keys in by_name.items()]
     return tuple(
@@ -79,10 +98,10 @@ def service_rules(
     )
 
 
-def conflicting_service_keys(data: Mapping[str, Any]) -> Iterator[tuple[tuple[str, ...], str]]:
+def conflicting_service_keys(listed_keys: Iterable[ListedKey]) -> KeyErrors:
     """Yield the key and the error for each entry that describes a service unlike an earlier one."""
     first: dict[tuple[str, str], tuple[str, object]] = {}
-    for secret, service, key, value in _settings_of_listed_services(data):
+    for secret, service, key, value in listed_keys:
         other_secret, other_value = first.setdefault((service, key), (secret, value))
         if value != other_value:
             message = (
@@ -92,17 +111,7 @@ def conflicting_service_keys(data: Mapping[str, Any]) -> Iterator[tuple[tuple[st
             yield ("secrets", secret, "services", service), message
 
 
-def _settings_of_listed_services(data: Mapping[str, Any]) -> Iterator[tuple[str, str, str, object]]:
-    """Yield the secret, service, key and value wherever a listed service has one of the keys."""
-    for secret, section in as_mapping(data.get("secrets")).items():
-        for service, files in as_mapping(as_mapping(section).get("services")).items():
-            for entry in map(as_mapping, _as_list(files)):
-                for key in _KEYS:
-                    if entry.get(key) is not None:
-                        yield secret, service, key, entry[key]
-
-
-class Verify(Model):
+class Verify(ModelWithRules):
     """A check that a service must pass before a new version counts as good on it.
 
     Set either `http` or `exec`. The bridge runs the check from its own container or host, once the
@@ -119,12 +128,21 @@ class Verify(Model):
     """Program and arguments, run without a shell; it must exit with 0. `{service}` is replaced by
     the service's name.
     """
-    interval: Interval = 5.0
+    interval: Interval = default_of(Probe, "interval")
     """Time between two attempts."""
-    timeout: Interval = 10.0
+    timeout: Interval = default_of(Probe, "timeout")
     """Timeout of one attempt."""
-    retries: Count = 3
+    retries: Count = default_of(Probe, "retries")
     """Number of consecutive failures after which the rollout fails."""
+
+    @classmethod
+    def key_errors(cls, given: Mapping[str, Any]) -> KeyErrors:
+        """Yield the errors in the choice between ``http`` and ``exec``."""
+        if ("http" in given) == ("exec" in given):
+            yield (), "exactly one of `http` and `exec` is needed"
+        for key in ("expect", "ca_file"):
+            if key in given and "http" not in given:
+                yield (key,), "this is for `http`"
 
 
 class Login(Model):
@@ -140,7 +158,7 @@ class Login(Model):
     """
     ca_file: Text | None = None
     """PEM file of a private CA."""
-    interval: Interval = 60.0
+    interval: Interval = default_of(Precheck, "every")
     """How often each valid credential is tested again. One that the database refuses is replaced.
     """
 
@@ -159,7 +177,7 @@ def precheck_of(login: Login, folder: Path) -> Precheck:
     """Convert a ``precheck`` section; a relative path is resolved against ``folder``."""
     parts = urlsplit(login.url)
     engine = Engine.POSTGRESQL if parts.scheme.startswith("postgres") else Engine.MYSQL
-    default = Tls.VERIFY_FULL if login.ca_file else Tls.PREFER
+    default = Tls.VERIFY_FULL if login.ca_file else default_of(Precheck, "tls")
     return Precheck(
         engine=engine,
         host=parts.hostname or "",
@@ -180,7 +198,7 @@ def probes_of(verify: Mapping[str, Verify], folder: Path) -> tuple[Probe, ...]:
         Probe(
             services=services,
             http=section.http or "",
-            expect=section.expect or 200,
+            expect=section.expect or default_of(Probe, "expect"),
             ca_file=resolve_path_in_folder(folder, section.ca_file),
             command=tuple(section.exec or ()),
             interval=section.interval,
@@ -189,17 +207,6 @@ def probes_of(verify: Mapping[str, Verify], folder: Path) -> tuple[Probe, ...]:
         )
         for services, section in verify.items()
     )
-
-
-def probe_key_errors(data: dict[str, Any]) -> ValidationErrors:
-    """Yield the errors between the keys of each probe."""
-    for services, section in as_mapping(data.get("verify")).items():
-        given = as_mapping(section)
-        if ("http" in given) == ("exec" in given):
-            yield ("verify", services), "exactly one of `http` and `exec` is needed"
-        for key in ("expect", "ca_file"):
-            if key in given and "http" not in given:
-                yield ("verify", services, key), "this is for `http`"
 
 
 class RotateOn(Model):
@@ -222,9 +229,9 @@ class Lease(Model):
     """Age at which a generation is replaced."""
     rotate_on: RotateOn | None = None
     """A KV path. Each write to it starts a rotation."""
-    grace: Duration = 30.0
+    grace: Duration = default_of(LeaseRules, "grace")
     """How long the former credential stays valid once nothing uses it any more."""
-    overlap_max: Duration = 86400.0
+    overlap_max: Duration = default_of(LeaseRules, "overlap_max")
     """How long the former credential stays valid for tasks on nodes that are down."""
 
 
@@ -281,7 +288,7 @@ def _validate_alias(value: object) -> object:
 Alias = Annotated[bool | str, BeforeValidator(_validate_alias, json_schema_input_type=bool | str)]
 
 
-class File(Model):
+class File(ModelWithRules):
     """One of several files of a secret: a `field`, a `template`, or all fields in a `format`."""
 
     field: Text | None = None
@@ -308,6 +315,11 @@ class File(Model):
     alias: Alias | None = None
     """As for a secret; `true` uses the name `NAME_FILE`. Default: the secret's `alias`."""
 
+    @classmethod
+    def key_errors(cls, given: Mapping[str, Any]) -> KeyErrors:
+        """Yield the errors between the keys of a file."""
+        return file_key_errors(given)
+
 
 def _validate_files(value: object, validate_mapping: Callable[[object], object]) -> object:
     if isinstance(value, str | list) and value != "all":
@@ -323,7 +335,7 @@ Files = Annotated[
 """The listed files. `files: all` gives an empty mapping, which cannot be written otherwise."""
 
 
-class Secret(Model):
+class Secret(ModelWithRules):
     """One secret, besides where it comes from: see ``secret_model``."""
 
     lease: Lease | None = None
@@ -388,6 +400,11 @@ class Secret(Model):
     """The variables in which services have this value now, as in `{shop_web: [API_KEY]}`.
     `adopt --copy` copies the value from there. `config convert` writes this.
     """
+
+    @classmethod
+    def key_errors(cls, given: Mapping[str, Any]) -> KeyErrors:
+        """Yield the errors between the keys of a secret."""
+        return secret_key_errors(given)
 
 
 @cache
@@ -458,7 +475,7 @@ def _validate_name_pattern(value: str) -> str:
     return value
 
 
-class Tree(Model):
+class Tree(ModelWithRules):
     """A KV folder in which each path becomes a secret, without an entry under `secrets`.
 
     They go to the services that ask for them by label, or that refer to a version.
@@ -489,12 +506,19 @@ class Tree(Model):
     characters, `/` too."""
     exclude: list[Text] = []
     """Patterns of paths below the prefix that are left out."""
-    mirror: Literal["used", "always"] = "used"
+    mirror: Literal["used", "always"] = (
+        "always" if default_of(DesiredTree, "mirror_all") else "used"
+    )
     """Whether a path is only mirrored once a service needs it, or always."""
-    max_secrets: Count = 500
+    max_secrets: Count = default_of(DesiredTree, "max_secrets")
     """Maximum number of paths. Above it, nothing new is mirrored."""
     max_age: MaxAge | None = None
     """As for one secret."""
     alias: bool | None = None
     """As for one secret; each has its own name. For a stack's first deploy the alias must exist
     already, so set `mirror: always`."""
+
+    @classmethod
+    def key_errors(cls, given: Mapping[str, Any]) -> KeyErrors:
+        """Yield the errors between the keys of a tree."""
+        return tree_key_errors(given)

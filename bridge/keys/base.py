@@ -1,8 +1,16 @@
-"""The base class of all configuration models."""
+"""The base classes of all configuration models."""
 
-from typing import Annotated
+from collections.abc import Iterator, Mapping
+from typing import Annotated, Any, Self
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import (
+    BaseModel,
+    ConfigDict,
+    Field,
+    ModelWrapValidatorHandler,
+    ValidationError,
+    model_validator,
+)
 
 Text = Annotated[str, Field(min_length=1)]
 
@@ -22,3 +30,41 @@ class Model(BaseModel):
         hide_input_in_errors=True,
         defer_build=True,
     )
+
+
+KeyErrors = Iterator[tuple[tuple[str | int, ...], str]]
+"""Errors of the configuration: each has the path to a key, and a message without values."""
+
+
+class ModelWithRules(Model):
+    """A section in which some keys need or exclude others."""
+
+    @classmethod
+    def key_errors(cls, given: Mapping[str, Any]) -> KeyErrors:
+        """Yield the errors between its keys, with paths from this section.
+
+        Args:
+            given: The section as it is written. Its values may be invalid, so that a wrong value
+                does not hide a missing key.
+        """
+        raise NotImplementedError
+
+    @model_validator(mode="wrap")
+    @classmethod
+    def _validate_keys_too(cls, given: Any, validate: ModelWrapValidatorHandler[Self]) -> Self:
+        errors: list[Any] = [
+            {"type": "value_error", "loc": key, "input": None, "ctx": {"error": message}}
+            for key, message in (cls.key_errors(given) if isinstance(given, dict) else ())
+        ]
+        if not errors:
+            return validate(given)
+        try:
+            validate(given)
+        except ValidationError as error:
+            errors += error.errors()
+        raise ValidationError.from_exception_data(cls.__name__, errors, hide_input=True)
+
+
+def default_of(record: Any, field: str) -> Any:
+    """Return the default of a field of the model's dataclass, where each default is written."""
+    return record.__dataclass_fields__[field].default

@@ -37,12 +37,13 @@ Of a generation's labels, only those of ``Leased`` are read back.
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
-from bridge.keys.base import Model
-from bridge.model.configuration.desired import Content, Desired
+from bridge.keys.base import KeyErrors, Model
+from bridge.model.configuration.desired import Content, Desired, DesiredSecret
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding
@@ -51,7 +52,7 @@ from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.versions.documents import Document
 from bridge.model.versions.source import Identity, Source
-from bridge.sources.validation import ValidationErrors
+from bridge.sources.validation import credential_content_errors
 lazy from bridge.servers.vault import Vault
 
 InUse = Callable[[str, str], bool]
@@ -107,11 +108,15 @@ class Kind[S: Source, M: Model](ABC):
         describes: Description of the key, for the schema and the reference.
         source_type: The ``Source`` type of this kind.
         section: The model of the section below the key.
+        credential_fields: The fields of each credential that it issues; empty if they are unknown.
+        takes_precheck: Whether its credentials are logins to a database.
     """
 
     describes: ClassVar[str]
     source_type: ClassVar[type[Source]]
     section: ClassVar[type[Model]]
+    credential_fields: ClassVar[Sequence[str]] = ()
+    takes_precheck: ClassVar[bool] = False
 
     @property
     def key(self) -> str:
@@ -128,22 +133,19 @@ class Kind[S: Source, M: Model](ABC):
         """Return further arguments of ``Content`` from the section."""
         return {}
 
-    def config_errors(
-        self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> ValidationErrors:
-        """Yield the errors between the keys of one secret of this kind.
+    def content_errors(self, secret: Mapping[str, Any]) -> KeyErrors:
+        """Yield the errors in the keys that choose the content of a secret without ``files``.
 
         Args:
-            secret: The secret's raw data, which may not have passed the schema.
-            document: The whole file.
+            secret: As for ``ModelWithRules.key_errors``.
         """
-        yield from ()
+        if self.source_type.leased:
+            yield from credential_content_errors(secret, self.credential_fields)
 
-    def conflicts(self, secrets: Mapping[str, Mapping[str, Any]]) -> ValidationErrors:
-        """Yield the errors between several secrets of this kind.
+    def conflicts(self, secrets: Sequence[DesiredSecret], vault: VaultSettings) -> KeyErrors:
+        """Yield the conflicts of this kind's secrets with each other, and with ``vault``.
 
-        Args:
-            secrets: The raw data of each secret, by name, in file order.
+        The paths of the keys start at the top of the file.
         """
         yield from ()
 

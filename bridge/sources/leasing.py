@@ -1,10 +1,12 @@
 """What all kinds with leases share: their base class, and the limits on the lifetime of a lease."""
 
-from collections.abc import Mapping
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import NamedTuple
 
 from bridge.errors import VaultRefused
-from bridge.keys.base import Model
+from bridge.keys.base import KeyErrors, Model
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.stored.leased import lease_labels
 from bridge.model.vault.policy_rule import Rule
@@ -12,7 +14,6 @@ from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.labels import TTL
 from bridge.model.versions.source import Source
 from bridge.sources.kind import InUse, Kind, NewCredential, PreparedCredential
-from bridge.sources.validation import ValidationErrors, as_mapping
 lazy from bridge.servers.vault import Vault
 lazy from bridge.servers.vault.leases import IssuedCredential
 
@@ -20,16 +21,13 @@ lazy from bridge.servers.vault.leases import IssuedCredential
 class LeasingKind[S: Source, M: Model](Kind[S, M]):
     """A kind that sends ``Source.request`` with a custody token of its own for each generation."""
 
-    def config_errors(
-        self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> ValidationErrors:
-        """Yield an error if the login cannot create custody tokens."""
-        vault = as_mapping(document.get("vault"))
-        auth = as_mapping(vault.get("auth"))
-        cannot_log_in_again = auth.get("method") == "token" or auth.get("secret_id_wrapped") is True
-        if cannot_log_in_again and "custody" not in vault:
+    def conflicts(self, secrets: Sequence[DesiredSecret], vault: VaultSettings) -> KeyErrors:
+        """Yield an error for each secret if the login cannot create custody tokens."""
+        secret_id = vault.auth.secret_id
+        cannot_log_in_again = not vault.auth.logs_in or (secret_id and secret_id.wrapped)
+        if cannot_log_in_again and not vault.custody:
             message = "with this login a leased credential needs `vault.custody.token_role`"
-            yield ("secrets", name, self.key), message
+            yield from ((("secrets", secret.name, self.key), message) for secret in secrets)
 
     def prepare(
         self, vault: Vault, action: MintGeneration, meta: dict[str, str], in_use: InUse

@@ -1,13 +1,11 @@
 """Validation rules that several kinds share, applied to the raw data of one secret."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from bridge.errors import ContentRefused
+from bridge.keys.base import KeyErrors
 lazy from bridge.model.content.template import render_template, template_error
-
-ValidationErrors = Iterator[tuple[tuple[str | int, ...], str]]
-"""Configuration errors: the key path from the top of the file, and a message without values."""
 
 
 def as_mapping(value: object) -> Mapping[str, Any]:
@@ -15,20 +13,18 @@ def as_mapping(value: object) -> Mapping[str, Any]:
     return value if isinstance(value, Mapping) else {}
 
 
-def template_config_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
+def template_config_errors(secret: Mapping[str, Any]) -> KeyErrors:
     """Yield errors in a ``template``, and for keys that it replaces."""
     for key in ("format", "decode"):
         if key in secret:
-            yield ("secrets", name, key), "`template` defines the whole content: leave this out"
+            yield (key,), "`template` defines the whole content: leave this out"
     text = secret["template"]
     error = template_error(text) if isinstance(text, str) else ""
     if error:
-        yield ("secrets", name, "template"), error
+        yield ("template",), error
 
 
-def credential_content_config_errors(
-    name: str, secret: Mapping[str, Any], fields: Sequence[str] = ("username", "password")
-) -> ValidationErrors:
+def credential_content_errors(secret: Mapping[str, Any], fields: Sequence[str]) -> KeyErrors:
     """Yield errors in the content keys of a secret whose source issues credentials.
 
     Args:
@@ -40,21 +36,15 @@ def credential_content_config_errors(
             message = (
                 f"a credential has {field_list or 'several fields'}: `format: json`, or `template`"
             )
-            yield ("secrets", name, "format"), message
+            yield ("format",), message
         if "decode" in secret:
-            yield ("secrets", name, "decode"), "it is for one field of a KV path: leave this out"
+            yield ("decode",), "it is for one field of a KV path: leave this out"
         return
-    errors = list(template_config_errors(name, secret))
+    errors = list(template_config_errors(secret))
     yield from errors
     if fields and not errors and isinstance(secret["template"], str):
         try:
             render_template(secret["template"], {field: field[0] for field in fields})
         except ContentRefused as error:
             message = f"with {field_list}: {error.message}"
-            yield ("secrets", name, "template"), message
-
-
-def misplaced_precheck_errors(name: str, secret: Mapping[str, Any]) -> ValidationErrors:
-    """Yield an error if a source that is not a database login has a ``precheck``."""
-    if "precheck" in secret:
-        yield ("secrets", name, "precheck"), "it is for `database` and `static`: leave this out"
+            yield ("template",), message

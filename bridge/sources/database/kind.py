@@ -1,7 +1,7 @@
 """The kind ``database``: a dynamic role's configuration, policy rules and preflight checks."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
 from bridge.decide.credentials.renew import RENEW_AT_TTL_SHARE
@@ -35,7 +35,6 @@ from bridge.sources.leasing import (
     max_ttl_of_role_mount,
     policy_rule_to_read_mount_ttls,
 )
-from bridge.sources.validation import ValidationErrors, credential_content_config_errors
 lazy from bridge.servers.vault import Vault
 
 
@@ -54,17 +53,12 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
     describes: ClassVar[str] = "A dynamic role of the database engine: the bridge owns the leases."
     source_type: ClassVar[type[Source]] = DatabaseRole
     section: ClassVar[type[Model]] = DatabaseSection
+    credential_fields: ClassVar[Sequence[str]] = ("username", "password")
+    takes_precheck: ClassVar[bool] = True
 
     def source(self, section: DatabaseSection, namespace: str) -> DatabaseRole:
         """Return the role."""
         return DatabaseRole(namespace, section.mount, section.role)
-
-    def config_errors(
-        self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> ValidationErrors:
-        """Yield errors in the content keys, and for a login that cannot create custody tokens."""
-        yield from credential_content_config_errors(name, secret)
-        yield from super().config_errors(name, secret, document)
 
     def read_metadata(self, vault: Vault, source: DatabaseRole, *, with_retries: bool) -> Document:
         """Return the role's lease durations."""

@@ -1,12 +1,13 @@
 """The kind ``kv``: how a KV v2 path, or a tree of them, is configured, watched and read."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
 from bridge.errors import PARSE_ERRORS, Exit, VaultError, VaultRefused
-from bridge.keys.base import Model, Text
+from bridge.keys.base import KeyErrors, Model, Text
 from bridge.keys.values import Role, VaultFolder, VaultPath
-from bridge.model.configuration.desired import Desired, KvLease, Tree
+from bridge.model.configuration.desired import Desired, DesiredSecret, KvLease, Tree
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
 from bridge.model.vault.folder import Folder, ReadUnit, UnbatchedReason
@@ -17,7 +18,7 @@ from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kind import BatchResult, Kind, config_keys_of
 from bridge.sources.kv.metadata import parse_kv_metadata, warning_if_deletion_is_scheduled
 from bridge.sources.kv.source import KvPath, KvPrefix
-from bridge.sources.validation import ValidationErrors, as_mapping, template_config_errors
+from bridge.sources.validation import as_mapping, template_config_errors
 lazy from bridge.servers.vault import Vault
 
 
@@ -70,37 +71,32 @@ class Kv(Kind[KvPath, KvSection]):
             "lease": KvLease(lease.id_field, lease.accessor_field, role),
         }
 
-    def config_errors(
-        self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> ValidationErrors:
-        """Yield errors in ``field``, ``decode``, ``template`` and the pipeline's ``lease``."""
+    def content_errors(self, secret: Mapping[str, Any]) -> KeyErrors:
+        """Yield errors in ``field``, ``decode`` and ``template``."""
         content_format, kv = secret.get("format", "raw"), secret["kv"]
         field = as_mapping(kv).get("field")
         if "template" in secret:
-            yield from template_config_errors(name, secret)
+            yield from template_config_errors(secret)
             if field is not None:
-                yield ("secrets", name, "kv", "field"), "`template` has all fields: leave this out"
+                yield ("kv", "field"), "`template` has all fields: leave this out"
         elif content_format in ("json", "dotenv"):
             takes_all = f"the format `{content_format}` takes all fields"
             if "decode" in secret:
-                yield (
-                    ("secrets", name, "decode"),
-                    f"{takes_all}, and `decode` is for one: use `raw`",
-                )
+                yield ("decode",), f"{takes_all}, and `decode` is for one: use `raw`"
             if field is not None:
-                yield (
-                    ("secrets", name, "kv", "field"),
-                    f"{takes_all}: leave `field` out, or use `raw`",
-                )
+                yield ("kv", "field"), f"{takes_all}: leave `field` out, or use `raw`"
         elif content_format == "raw" and field is None and isinstance(kv, dict):
-            message = "the format `raw` needs `field`; `format: json` takes all fields"
-            yield ("secrets", name, "kv", "field"), message
-        if "lease" in as_mapping(kv) and "custody" not in as_mapping(document.get("vault")):
+            yield ("kv", "field"), "the format `raw` needs `field`; `format: json` takes all fields"
+
+    def conflicts(self, secrets: Sequence[DesiredSecret], vault: VaultSettings) -> KeyErrors:
+        """Yield an error for each pipeline's ``lease``, unless custody tokens have a role."""
+        if not vault.custody:
             message = (
                 "the bridge recognises the tokens of these leases by their token role: set"
                 " `vault.custody.token_role`"
             )
-            yield ("secrets", name, "kv", "lease"), message
+            names = (secret.name for secret in secrets if secret.content.lease)
+            yield from ((("secrets", name, "kv", "lease"), message) for name in names)
 
     def read_metadata(self, vault: Vault, source: KvPath, *, with_retries: bool) -> Document:
         """Return the path's versions, from its metadata: no value is read."""

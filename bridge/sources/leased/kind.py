@@ -7,7 +7,7 @@ from pydantic import AfterValidator, BeforeValidator, Field
 
 from bridge.decide.credentials.split import holds_for_fields_split_across_secrets
 from bridge.errors import Exit, LeaseNotRevoked, VaultRefused
-from bridge.keys.base import Model, Text
+from bridge.keys.base import KeyErrors, Model, ModelWithRules, Text, default_of
 from bridge.keys.values import Duration, VaultPath
 from bridge.model.configuration.desired import Desired
 from bridge.model.reasons import Reason
@@ -26,12 +26,7 @@ from bridge.sources.database.kind import (
 from bridge.sources.kind import NewCredential, config_keys_of
 from bridge.sources.leased.source import LeasedPath, digest_of_request_parameters
 from bridge.sources.leasing import LeasingKind, policy_rule_to_read_mount_ttls
-from bridge.sources.validation import (
-    ValidationErrors,
-    as_mapping,
-    credential_content_config_errors,
-    misplaced_precheck_errors,
-)
+from bridge.sources.validation import as_mapping
 lazy from bridge.servers.vault import Vault
 lazy from bridge.servers.vault.leases import IssuedCredential
 
@@ -52,17 +47,28 @@ def _uppercase_if_string(value: object) -> object:
     return value.upper() if isinstance(value, str) else value
 
 
-class LeasedSection(Model):
+class LeasedSection(ModelWithRules):
     """A path of any secrets engine that issues leased credentials."""
 
     path: Annotated[VaultPath, AfterValidator(_validate_engine_path)]
     """The API path with its mount, as for `vault read`: `rabbitmq/creds/shop`."""
-    method: Annotated[Literal["GET", "POST", "PUT"], BeforeValidator(_uppercase_if_string)] = "GET"
+    method: Annotated[Literal["GET", "POST", "PUT"], BeforeValidator(_uppercase_if_string)] = (
+        default_of(LeasedPath, "method")
+    )
     """`GET` as `vault read`; `POST` or `PUT` as `vault write`."""
     data: dict[Text, Any] = Field(default={})
     """Parameters of the request. Put no secret here."""
-    ready_after: Duration = 0.0
+    ready_after: Duration = default_of(LeasedPath, "ready_after")
     """How long a new credential needs before it works; no service gets it earlier."""
+
+    @classmethod
+    def key_errors(cls, given: Mapping[str, Any]) -> KeyErrors:
+        """Yield an error for each parameter that is unfit for a GET."""
+        if _uppercase_if_string(given.get("method", "GET")) == "GET":
+            message = "`GET` takes only texts, numbers and booleans: set `method: POST`"
+            for key, value in as_mapping(given.get("data")).items():
+                if not isinstance(value, str | int | float):
+                    yield ("data", key), message
 
 
 class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
@@ -84,20 +90,6 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
             digest=digest_of_request_parameters(section.data),
             ready_after=section.ready_after,
         )
-
-    def config_errors(
-        self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> ValidationErrors:
-        """Yield errors in the content keys and the login, and for parameters unfit for a GET."""
-        yield from credential_content_config_errors(name, secret, fields=())
-        yield from misplaced_precheck_errors(name, secret)
-        yield from super().config_errors(name, secret, document)
-        section = as_mapping(secret.get(self.key))
-        if _uppercase_if_string(section.get("method", "GET")) == "GET":
-            message = "`GET` takes only texts, numbers and booleans: set `method: POST`"
-            for key, value in as_mapping(section.get("data")).items():
-                if not isinstance(value, str | int | float):
-                    yield ("secrets", name, self.key, "data", key), message
 
     def read_metadata(self, vault: Vault, source: LeasedPath, *, with_retries: bool) -> Document:
         """Return the role's lease durations, if the engine has roles and keeps them there."""

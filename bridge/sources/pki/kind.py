@@ -1,6 +1,6 @@
 """The kind ``pki``: how a certificate is configured, checked, issued and revoked."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
 from math import ceil
@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, Field
 
 from bridge.errors import ContentRefused, Exit, VaultRefused
-from bridge.keys.base import Model, Text
+from bridge.keys.base import KeyErrors, Model, ModelWithRules, Text, default_of
 from bridge.keys.values import Interval, Role, VaultPath
 from bridge.model.configuration.desired import Content, Desired
 from bridge.model.content.payload import render_files
@@ -27,12 +27,6 @@ from bridge.sources.kind import InUse, Kind, PreparedCredential, config_keys_of
 from bridge.sources.leasing import policy_rule_to_read_mount_ttls
 from bridge.sources.pki import names, requests
 from bridge.sources.pki.source import DEFAULT_BACKDATE_SECONDS, FIELDS, PARAMETERS, PkiRole
-from bridge.sources.validation import (
-    ValidationErrors,
-    as_mapping,
-    credential_content_config_errors,
-    misplaced_precheck_errors,
-)
 lazy from bridge.servers.vault import Vault
 lazy from bridge.sources.pki import issuer, issuing
 
@@ -56,7 +50,7 @@ def _validate_ip_address(value: str) -> str:
         raise ValueError("an IP address is needed, as in 10.0.0.7") from None
 
 
-class PkiSection(Model):
+class PkiSection(ModelWithRules):
     """A certificate from a role of Vault's PKI engine."""
 
     mount: VaultPath
@@ -71,18 +65,25 @@ class PkiSection(Model):
     """IP addresses."""
     ttl: Interval | None = None
     """How long each certificate is valid. Default: the role's TTL."""
-    revoke: bool = False
+    revoke: bool = default_of(PkiRole, "revoke")
     """Whether a former certificate is revoked once no task has it. Otherwise it is left to expire.
     """
     uri_sans: list[Annotated[Text, AfterValidator(_validate_uri)]] = Field(default=[])
     """URIs, as in `spiffe://example.net/shop`."""
-    exclude_cn_from_sans: bool = False
+    exclude_cn_from_sans: bool = default_of(PkiRole, "exclude_cn_from_sans")
     """Whether the common name is left out of the alternative names."""
     private_key_format: Literal["der", "pem", "pkcs8"] = "der"
     """`pkcs8` for `BEGIN PRIVATE KEY`, which Java needs. Vault's other two values both give PEM in
     the key's own format, such as `BEGIN RSA PRIVATE KEY`."""
     issuer_ref: Role | None = None
     """Name or id of the issuer. Default: the role's issuer."""
+
+    @classmethod
+    def key_errors(cls, given: Mapping[str, Any]) -> KeyErrors:
+        """Yield an error for a certificate without any name."""
+        if not any(given.get(key) for key in ("common_name", "alt_names", "ip_sans", "uri_sans")):
+            message = "a name is needed: this, or one in `alt_names`, `ip_sans` or `uri_sans`"
+            yield ("common_name",), message
 
 
 class Pki(Kind[PkiRole, PkiSection]):
@@ -91,6 +92,7 @@ class Pki(Kind[PkiRole, PkiSection]):
     describes: ClassVar[str] = "A certificate from the PKI engine, renewed before it expires."
     source_type: ClassVar[type[Source]] = PkiRole
     section: ClassVar[type[Model]] = PkiSection
+    credential_fields: ClassVar[Sequence[str]] = FIELDS
 
     def source(self, section: PkiSection, namespace: str) -> PkiRole:
         """Return the role with the request; the order of names makes no difference."""
@@ -108,17 +110,6 @@ class Pki(Kind[PkiRole, PkiSection]):
             private_key_format="pkcs8" if section.private_key_format == "pkcs8" else "",
             issuer_ref=section.issuer_ref or "",
         )
-
-    def config_errors(
-        self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> ValidationErrors:
-        """Yield errors in the content keys, and for a certificate without any name."""
-        section = as_mapping(secret.get(self.key))
-        if not any(section.get(key) for key in ("common_name", "alt_names", "ip_sans", "uri_sans")):
-            message = "a name is needed: this, or one in `alt_names`, `ip_sans` or `uri_sans`"
-            yield ("secrets", name, self.key, "common_name"), message
-        yield from credential_content_config_errors(name, secret, FIELDS)
-        yield from misplaced_precheck_errors(name, secret)
 
     def read_metadata(self, vault: Vault, source: PkiRole, *, with_retries: bool) -> Document:
         """Return the role's issuer."""

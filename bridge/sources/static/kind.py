@@ -1,18 +1,18 @@
 """The kind ``static``: how static roles are configured, checked, and rotated in turn."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Annotated, Any, ClassVar
+from typing import Annotated, Any, ClassVar, cast
 
-from pydantic import Field
+from pydantic import AfterValidator, Field
 
 from bridge.decide.credentials.shared_user import hold_for_static_roles_of_one_user
 from bridge.errors import Exit, VaultUnreachable
-from bridge.keys.base import Model
-from bridge.keys.locations import strip_outer_slashes
+from bridge.keys.base import KeyErrors, Model
 from bridge.keys.values import Role, VaultPath
 from bridge.model.advice.sentences import format_steps
-from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.settings import VaultSettings
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.leased import Leased
@@ -31,8 +31,13 @@ from bridge.sources.checks import (
 )
 from bridge.sources.kind import InUse, Kind, NewCredential, PreparedCredential, config_keys_of
 from bridge.sources.static.source import StaticRoles
-from bridge.sources.validation import ValidationErrors, as_mapping, credential_content_config_errors
 lazy from bridge.servers.vault import Vault
+
+
+def _validate_roles(roles: list[str]) -> list[str]:
+    if len(set(roles)) < len(roles):
+        raise ValueError("two different roles are needed, so that both are valid together")
+    return roles
 
 
 class StaticSection(Model):
@@ -40,7 +45,7 @@ class StaticSection(Model):
 
     mount: VaultPath
     """Mount of the engine."""
-    roles: Annotated[list[Role], Field(min_length=1, max_length=2)]
+    roles: Annotated[list[Role], Field(min_length=1, max_length=2), AfterValidator(_validate_roles)]
     """Two static roles, so that the old and the new credential are valid together; or one."""
 
 
@@ -54,33 +59,24 @@ class Static(Kind[StaticRoles, StaticSection]):
     describes: ClassVar[str] = "Static roles of the database engine, used alternately."
     source_type: ClassVar[type[Source]] = StaticRoles
     section: ClassVar[type[Model]] = StaticSection
+    credential_fields: ClassVar[Sequence[str]] = ("username", "password")
+    takes_precheck: ClassVar[bool] = True
 
     def source(self, section: StaticSection, namespace: str) -> StaticRoles:
         """Return the static roles that a section names."""
         return StaticRoles(namespace, section.mount, tuple(section.roles))
 
-    def config_errors(
-        self, name: str, secret: Mapping[str, Any], document: Mapping[str, Any]
-    ) -> ValidationErrors:
-        """Yield errors in the content keys, and for a role that is named twice."""
-        yield from credential_content_config_errors(name, secret)
-        _, roles = _mount_and_roles_in_raw_entry(secret)
-        if len(set(roles)) < len(roles):
-            message = "two different roles are needed, so that both are valid together"
-            yield ("secrets", name, "static", "roles"), message
-
-    def conflicts(self, secrets: Mapping[str, Mapping[str, Any]]) -> ValidationErrors:
+    def conflicts(self, secrets: Sequence[DesiredSecret], vault: VaultSettings) -> KeyErrors:
         """Yield an error for each role that two secrets use: one would rotate the other's."""
         owners: dict[tuple[str, str], str] = {}
-        for name, secret in secrets.items():
-            mount, roles = _mount_and_roles_in_raw_entry(secret)
-            for role in roles:
-                owner = owners.setdefault((mount, role), name)
-                if owner != name:
+        for secret in secrets:
+            for role in cast("StaticRoles", secret.source).roles:
+                owner = owners.setdefault((secret.source.mount, role), secret.name)
+                if owner != secret.name:
                     message = (
                         f"`{owner}` has the role {role} too, and would rotate it while this uses it"
                     )
-                    yield ("secrets", name, "static", "roles"), message
+                    yield ("secrets", secret.name, "static", "roles"), message
 
     def read_metadata(self, vault: Vault, source: StaticRoles, *, with_retries: bool) -> Document:
         """Return when each role was rotated, and when Vault rotates it next."""
@@ -177,14 +173,6 @@ def _check_rotation_closes_connections(
             f" PostgreSQL with `{TERMINATE_CONNECTIONS_SQL}`"
         )
         yield Finding(Level.WARNING, where, message)
-
-
-def _mount_and_roles_in_raw_entry(secret: Mapping[str, Any]) -> tuple[str, list[str]]:
-    """Return the mount and the static roles in the raw data of a secret."""
-    static = as_mapping(secret.get("static"))
-    roles = static.get("roles")
-    names = [str(role).strip() for role in roles] if isinstance(roles, list) else []
-    return strip_outer_slashes(str(static.get("mount"))), names
 
 
 def check_static_roles(

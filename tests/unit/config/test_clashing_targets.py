@@ -3,11 +3,12 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bridge.config.rules import cross_key_errors
+from bridge.config.load import configuration_of
 from bridge.config.yaml_file import YamlDocument
+from bridge.errors import ConfigError
 from bridge.model.swarm.service import targets_conflict
 
-_TARGETS = st.lists(st.sampled_from(["a", "a/b", "a/b/c", "b", "./b", "/run/secrets/a", "/a", "/"]))
+_TARGETS = st.lists(st.sampled_from(["a", "a/b", "a/b/c", "b", "/run/secrets/a", "/a", "/run"]))
 
 
 @given(_TARGETS)
@@ -19,11 +20,12 @@ def test_the_first_clashing_target_is_reported(targets: list[str]) -> None:
         }
         for number, target in enumerate(targets)
     }
-    reported = {
-        problem.key.split(".")[1]: problem.message.split("`")[1]
-        for problem in cross_key_errors(YamlDocument(file="f", data={"secrets": secrets}))
-        if problem.key.endswith(".target")
-    }
+    vault = {"address": "https://v", "auth": {"method": "token", "token_file": "t"}}
+    reported = {}
+    try:
+        configuration_of(YamlDocument(file="f", data={"vault": vault, "secrets": secrets}), {})
+    except ConfigError as error:
+        reported = {each.key.split(".")[1]: each.message.split("`")[1] for each in error.problems}
     expected = {}
     for number, target in enumerate(targets):
         others = (n for n, other in enumerate(targets[:number]) if targets_conflict(target, other))

@@ -1,6 +1,7 @@
 """Loading the configuration file: accepted values, errors and their messages."""
 
 import json
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -10,8 +11,7 @@ from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
 from bridge.config import json_schema, load, load_instance_and_docker_settings
-from bridge.config.rules import cross_key_errors
-from bridge.config.yaml_file import YamlDocument
+from bridge.config.rules import conflicts
 from bridge.errors import ConfigError
 from bridge.keys.values import Duration, Mode
 from bridge.model.configuration.auth.approle import AppRole
@@ -32,6 +32,7 @@ from bridge.model.configuration.notification import Receiver, Topic
 from bridge.model.configuration.settings import Settings, VaultSettings
 from bridge.sources.kv.source import KvPath
 from tests.unit.config.samples import BASE, CANARY, ROOT, Read
+from tests.unit.instructions import instructions
 
 
 @pytest.fixture
@@ -403,27 +404,38 @@ def test_a_static_role_belongs_to_one_secret(read: Read) -> None:
     assert "two different roles" in problem
 
 
-class _Counted(dict[str, Any]):
-    """Configuration data that counts how often it is read."""
+def test_conflicts_between_secrets_are_found_in_linear_time(read: Read) -> None:
+    def cost(count: int) -> int:
+        entry = "  s%d: {static: {mount: d, roles: [r%d]}, format: json}\n"
+        loaded = read(f"{BASE}secrets:\n{''.join(entry % (n, n) for n in range(count))}")
+        names = [secret.name for secret in loaded.desired.secrets]
+        return instructions(partial(list, conflicts(loaded.desired, loaded.settings, names)))
 
-    reads = 0
-
-    def get(self, key: str, default: Any = None) -> Any:
-        _Counted.reads += 1
-        return super().get(key, default)
+    assert cost(100) <= 10 * cost(10)
 
 
-def test_conflicts_between_secrets_are_found_in_linear_time() -> None:
-    def reads(count: int) -> int:
-        _Counted.reads = 0
-        secrets = {
-            f"s{n}": _Counted(static={"mount": "d", "roles": [f"r{n}"]}, format="json")
-            for n in range(count)
-        }
-        assert cross_key_errors(YamlDocument(file="", data={"secrets": secrets})) == []
-        return _Counted.reads
+def test_errors_in_other_sections_and_secrets_hide_no_conflict(read: Read) -> None:
+    kv = "kv: {mount: s, path: p, field: f}"
+    text = f"""\
+vault: {{adress: x}}
+docker: {{host: 'tcp://m:2375'}}
+http: {{listen: 1, cert_file: c}}
+secrets:
+  a: {{{kv}, services: {{api: {{target: x}}}}}}
+  b: {{{kv}, services: {{api: {{target: x}}}}}}
+  c: {{kv: {{mount: s, path: //}}, template: '{{{{ a', max_age: 5}}
+"""
+    assert {line.split(": ")[1] for line in read.refused(text)} == {
+        *("vault.address", "vault.adress", "vault.auth", "docker.host"),
+        *("http.listen", "http.cert_file", "secrets.b.services.api.target"),
+        *("secrets.c.kv.path", "secrets.c.template", "secrets.c.max_age"),
+    }
 
-    assert reads(100) == 10 * reads(10)
+
+def test_a_bare_custody_key_is_no_custody(read: Read) -> None:
+    text = secret("database: {mount: d, role: r}\n    format: json")
+    (problem,) = read.refused(text.replace("vault: {", "vault: {custody: ~, "))
+    assert "needs `vault.custody.token_role`" in problem
 
 
 def test_field_and_decode_must_fit_the_format(read: Read) -> None:
@@ -542,6 +554,7 @@ def test_docker_over_tcp_needs_tls_or_plaintext(read: Read) -> None:
     assert read(BASE + "docker: {host: 'tcp://m:2375', plaintext: true}").settings.docker.plaintext
     (problem,) = read.refused(BASE + "docker: {host: 'tcp://m:2376', cert_file: /c}")
     assert "key_file" in problem
+    assert read(BASE + "docker: {cert_file: /c}")  # the default socket does not use it
     (problem,) = read.refused(BASE, DOCKER_HOST="tcp://m:2375")
     with pytest.raises(ConfigError, match=r"^\$DOCKER_HOST: docker.host: tcp:// needs"):
         read(BASE, DOCKER_HOST="tcp://m:2375")
