@@ -24,6 +24,7 @@ from bridge.config.secrets import (
     ListedKey,
     Order,
     Secret,
+    Service,
     Tree,
     conflicting_service_keys,
     listed_service_keys,
@@ -308,24 +309,18 @@ def _build_desired_secret(
         name=name,
         source=kind.source(section, namespace),
         content=content,
-        services=tuple(
-            ServiceMapping(
-                service,
-                tuple(FileFields(f.target, f.uid, f.gid, f.mode, f.file or "") for f in files),
-            )
-            for service, files in secret.services.items()
-        ),
+        services=tuple(_build_service_mapping(*each) for each in secret.services.items()),
         lease=_build_lease_rules(secret.lease, namespace) if secret.lease else _NO_LEASE,
         max_age=_effective_max_age(secret, document),
         waves=_build_waves(secret.rollout) if secret.rollout else None,
         precheck=precheck_of(secret.precheck, folder) if secret.precheck else None,
         aliases=tuple(_file_and_alias_pairs(name, secret, document)),
-        stack_keys=_stack_keys_of(secret),
+        stack_keys=_pairs_of(secret.stack_keys),
         adopt_names=tuple(secret.adopt_names),
-        adopt_variables=tuple(
-            (service, name) for service, names in secret.adopt_variables.items() for name in names
+        adopt_variables=_pairs_of(secret.adopt_variables),
+        file_stack_keys=tuple(
+            (file, *pair) for file, f in listed for pair in _pairs_of(f.stack_keys)
         ),
-        file_stack_keys=tuple((file, *pair) for file, f in listed for pair in _stack_keys_of(f)),
         file_adopt_names=tuple((file, former) for file, f in listed for former in f.adopt_names),
         config_error=missing_field_error(kind, content),
         rotates=tuple((file, f.rotates) for file, f in listed if f.rotates is not None),
@@ -349,8 +344,13 @@ def _build_secret_content(
     return replace(content, format=Format.FILES, files=tuple(files.items()), every_field=not files)
 
 
-def _stack_keys_of(section: Secret | File) -> tuple[tuple[str, str], ...]:
-    return tuple((stack, key) for stack, keys in section.stack_keys.items() for key in keys)
+def _pairs_of(lists: Mapping[str, list[str]]) -> tuple[tuple[str, str], ...]:
+    return tuple((key, item) for key, items in lists.items() for item in items)
+
+
+def _build_service_mapping(service: str, files: list[Service]) -> ServiceMapping:
+    fields = (FileFields(f.target, f.uid, f.gid, f.mode, f.file or "") for f in files)
+    return ServiceMapping(service, tuple(fields))
 
 
 def _file_and_alias_pairs(
