@@ -53,3 +53,14 @@ def test_no_module_is_loaded_by_its_name():
     """Neither the test above nor the contracts would see such an import."""
     loaders = [str(module.path) for module in modules() if "import_module" in module.text]
     assert loaders == ["bridge/evidence/log_files.py"]  # it loads `gzip` and the like
+
+
+def test_no_rule_of_a_rollout_reads_a_finding():
+    """A new message must not change what is rolled. So findings are worded after all the rules."""
+    graph = grimp.build_graph("bridge", cache_dir=None)
+    wording = graph.find_descendants("bridge.decide.rollout.reporting")
+    rules = graph.find_descendants("bridge.decide.rollout") - wording
+    rules |= graph.find_descendants("bridge.decide.aliases")
+    findings = wording | {"bridge.model.cycle.findings", "bridge.model.cycle.ranks"}
+    findings |= graph.find_descendants("bridge.decide.status")
+    assert not {rule for rule in rules if graph.find_modules_directly_imported_by(rule) & findings}

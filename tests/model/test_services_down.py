@@ -171,7 +171,9 @@ def test_crashes_that_get_no_verdict_are_reported(scene):
 
 def test_the_models_notice_a_crash_loop_with_exit_0():
     model = scaled_up_on_a_proven_version()
-    silenced = patch("bridge.decide.rollout.step.report_crash_loop")
+    silenced = patch(
+        "bridge.decide.rollout.reporting.findings._on_lasting_failure", return_value=()
+    )
     with silenced, pytest.raises(AssertionError, match="keeps crashing, with exit 0"):
         model.seconds_pass(45)
 

@@ -16,7 +16,8 @@ from bridge.decide.decision import (
     each_action_in_own_chain,
     merge_decisions,
 )
-from bridge.decide.rollout.service import RolloutOutlook, ServiceRollout, outlook_of
+from bridge.decide.rollout.outlook import is_advancing, obstacle_of
+from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.versions.aliases import AliasState, services_using_aliases, why_value_unavailable
@@ -166,7 +167,10 @@ def _hold_until_version_is_good(
     if aliases.held is None or not target.versions or target.hold or target.create:
         return None
     newest = target.versions[0]
-    all_have_it = all(rollout.is_synced(name) for rollout in services.users[name])
+    all_have_it = not any(
+        obstacle_of(rollout, name) or is_advancing(rollout, name)
+        for rollout in services.users[name]
+    )
     if (
         newest == aliases.held
         or newest.is_rollout_complete
@@ -326,9 +330,7 @@ class _AliasSwitch:
     def _is_rollout_advancing(self, service: Service) -> bool:
         rollout = self._rollouts.get(service.id)
         name = self._target.secret.name
-        if rollout is None or name not in rollout.bindings:
-            return False
-        return outlook_of(rollout, name) == RolloutOutlook.ADVANCING
+        return rollout is not None and is_advancing(rollout, name)
 
     def _services_with_alias_in_previous_spec(self) -> list[Service]:
         """Return the services whose previous spec names an alias that the switch will remove.
@@ -532,7 +534,7 @@ def _hold_for_other_alias(
     name: str, other: str, switches: Mapping[str, Decision], services: RolloutDecision
 ) -> Hold:
     is_held = other in switches and not all(hold.waits for hold in switches[other].holds)
-    is_stuck = any(outlook_of(r, other) == RolloutOutlook.STUCK for r in services.users[other])
+    is_stuck = any(obstacle_of(r, other) for r in services.users[other])
     message = f"its alias is switched together with that of {other}, which the same write changed"
     if not (is_held or is_stuck):
         return Hold(secret=name, reason=Reason.ALIAS_SWITCHING, message=message, waits=True)

@@ -11,10 +11,12 @@ Say that Vault has a new password, `db_v2`, and that `api` runs on `db_v1`.
    done. ``exemptions.py`` lists the changes that need not wait, such as rollbacks.
    ``units.py`` keeps the changes together that may work only together.
 5. ``scheduler.py`` orders the admitted updates, and sends as many as `max_in_flight` allows.
-6. ``reporting`` adds what is still wrong, such as a service without a task.
 
-Each step adds its results to the service's ``ServiceRollout``, in ``service.py``. ``situations``
-has the facts that several steps need. Afterwards ``upkeep.py`` marks `db_v2` as good once all its
-services have proved it, and prunes the versions that nothing needs. If the tasks of `api` only
-exit with 0, ``confirmation.py`` may keep that success from being reported.
+The first three give the service's ``Assessment``, a frozen record of facts. The rules of admission
+return holds, and the result is its ``ServiceRollout``; both are in ``service.py``. ``situations``
+has the facts that several steps need, and ``outlook.py`` says whether to wait for a service.
+
+Afterwards ``upkeep.py`` marks `db_v2` as good once all its services have proved it, and prunes the
+versions that nothing needs. If the tasks of `api` only exit with 0, ``confirmation.py`` may keep
+that success from being reported. Last of all, ``reporting`` words the findings for the status.
 """

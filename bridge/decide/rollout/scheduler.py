@@ -14,6 +14,7 @@ see ``FirstServices``.
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
 from bridge.decide.rollout.binding.bindings import waves_for
@@ -23,9 +24,8 @@ from bridge.decide.rollout.situations.jobs import update_to_start_forced_job
 from bridge.decide.services.observed import is_bridge_service
 from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.actions import Chain, RollService, service_id_in_backoff_key
-from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import Phase
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED, UpdateState
 
@@ -33,39 +33,49 @@ LOST_WRITE_WINDOW = 20.0
 """Seconds for which a write whose answer was lost may still take effect (observed: 10 to 16)."""
 
 
-def schedule_updates(rollouts: Sequence[ServiceRollout], context: Context) -> tuple[Chain, ...]:
-    """Return the updates to send now, and hold the other services until their turn.
+def schedule_updates(
+    admitted: Sequence[ServiceRollout], context: Context
+) -> tuple[list[ServiceRollout], tuple[Chain, ...]]:
+    """Return each service with its update or the hold until its turn, and the updates to send now.
 
     Each update is a ``Chain``: a sequence of actions that first writes the rollout records, and
     then updates the service.
     """
-    chains: list[Chain] = []
-    for rollout in rollouts:
-        if action := update_to_start_forced_job(rollout):
-            # It stops no task, so it waits for none. Any other write would hide the `--force`.
-            rollout.defer_update(Reason.WAITING_FOR_TURN, action.why, waits=True)
-            chains.append((action,))
-    places = _Places(rollouts, context)
-    own, earlier = _bridge_service_and_services_due_before_it(rollouts, context)
-    # The bridge does not wait for a service whose update was refused, and is retried with backoff.
-    refused = set(map(service_id_in_backoff_key, context.memory.backoffs))
-    awaited = [r.service.name for r in earlier if r is not own and r.service.id not in refused]
+    rollouts = {rollout.service.id: _with_count_if_forced_job(rollout) for rollout in admitted}
+    chains: list[Chain] = [(job.update,) for job in rollouts.values() if job.update]
+    places = _Places(rollouts.values(), context)
+    own, earlier = _bridge_service_and_services_due_before_it(rollouts.values(), context)
     first = set(earlier)
-    ready = [rollout for rollout in rollouts if rollout.ready]
+    positions = {r: _update_priority(r, first) for r in rollouts.values() if r.ready}
 
-    for rollout in sorted(ready, key=lambda rollout: _update_priority(rollout, first)):
-        if rollout is own and awaited:
+    for rollout in sorted(positions, key=positions.__getitem__):
+        if rollout is own and (awaited := _names_awaited_by_bridge(own, earlier)):
             why = f"it is the bridge's own service, and comes after {', '.join(awaited)}"
+            scheduled = rollout.holding_update(Reason.WAITING_FOR_TURN, why, waits=True)
+        elif why := places.why_waiting(rollout):
+            scheduled = rollout.holding_update(Reason.WAITING_FOR_TURN, why, waits=True)
+            if rollout.service.id not in places.in_flight:
+                scheduled = replace(scheduled, queue_position=positions[rollout])
         else:
-            why = places.why_waiting(rollout)
-            if why and rollout.service.id not in places.in_flight:
-                rollout.queue_position = _update_priority(rollout, first)
-        if why:
-            rollout.defer_update(Reason.WAITING_FOR_TURN, why, waits=True)
-        elif chain := _actions_to_update_service(rollout):
-            chains.append(chain)
+            scheduled = _with_update(rollout)
+        if scheduled.update:
+            chains.append((*label_writes_before_update(rollout), scheduled.update))
             places.take(rollout)
-    return tuple(chains)
+        rollouts[rollout.service.id] = scheduled
+    rollouts |= {
+        id_: replace(rollouts[id_], counts_towards_limits=True) for id_ in places.shared_by
+    }
+    return list(rollouts.values()), tuple(chains)
+
+
+def _with_count_if_forced_job(job: ServiceRollout) -> ServiceRollout:
+    action = update_to_start_forced_job(job)
+    if action is None:
+        return job
+    # It stops no task, so it waits for none. Any other write would hide the `--force`.
+    return replace(
+        job.holding_update(Reason.WAITING_FOR_TURN, action.why, waits=True), update=action
+    )
 
 
 class _Places:
@@ -73,9 +83,10 @@ class _Places:
 
     Attributes:
         in_flight: Ids of the services that count towards ``max_in_flight``.
+        shared_by: Ids of the services of which ``max_in_flight`` is a share, if it is one.
     """
 
-    def __init__(self, rollouts: Sequence[ServiceRollout], context: Context) -> None:
+    def __init__(self, rollouts: Collection[ServiceRollout], context: Context) -> None:
         # An update that got no answer may yet take effect (I13).
         unanswered = {
             service_id_in_backoff_key(key)
@@ -91,10 +102,10 @@ class _Places:
         }
         # The limit may be a share of the services that a rollout concerns, as it is by default.
         candidates = rollouts if context.rollout.part_in_flight else ()
-        concerned = list(filter(_counts_towards_max_in_flight_percentage, candidates))
-        for rollout in concerned:
-            rollout.counts_towards_limits = True
-        self._limit = context.rollout.max_services_in_flight(len(concerned))
+        self.shared_by = [
+            r.service.id for r in candidates if _counts_towards_max_in_flight_percentage(r)
+        ]
+        self._limit = context.rollout.max_services_in_flight(len(self.shared_by))
         self._first_services: FirstServices | None = None
         if context.rollout.starts_with_one:
             self._first_services = FirstServices(rollouts, self.in_flight, unanswered)
@@ -230,7 +241,7 @@ def _counts_towards_max_in_flight_percentage(rollout: ServiceRollout) -> bool:
 
 
 def _bridge_service_and_services_due_before_it(
-    rollouts: Sequence[ServiceRollout], context: Context
+    rollouts: Collection[ServiceRollout], context: Context
 ) -> tuple[ServiceRollout | None, list[ServiceRollout]]:
     """Return the bridge's own Swarm service, and the services to update before it.
 
@@ -248,6 +259,12 @@ def _bridge_service_and_services_due_before_it(
     return own, [
         rollout for rollout in rollouts if _gets_version_created_no_later_than(rollout, since)
     ]
+
+
+def _names_awaited_by_bridge(own: ServiceRollout, earlier: Iterable[ServiceRollout]) -> list[str]:
+    # The bridge does not wait for a service whose update was refused, and is retried with backoff.
+    refused = set(map(service_id_in_backoff_key, own.context.memory.backoffs))
+    return [r.service.name for r in earlier if r is not own and r.service.id not in refused]
 
 
 def _gets_version_created_no_later_than(rollout: ServiceRollout, at: float) -> bool:
@@ -277,7 +294,7 @@ def _update_priority(rollout: ServiceRollout, first: set[ServiceRollout]) -> tup
 def _has_no_working_task(rollout: ServiceRollout) -> bool:
     """Return whether the service is down, counting a server whose tasks have exited with 0.
 
-    Exits with 0 count if no task runs, and `status` reports the service as unhealthy. A worker
+    Exits with 0 count if no task runs, and the service is unhealthy. A worker
     between two runs is not down. This weak evidence is enough here, because the answer only affects
     the order of updates, and neither confirms nor blames a version.
     """
@@ -289,11 +306,10 @@ def _has_no_working_task(rollout: ServiceRollout) -> bool:
     return rollout.status.unhealthy and any(task.exited_with_0 for task in tasks)
 
 
-def _actions_to_update_service(rollout: ServiceRollout) -> Chain:
-    """Return the actions that write the rollout records, and then update the service.
+def _with_update(rollout: ServiceRollout) -> ServiceRollout:
+    """Return the service with the one update that carries all its ready changes.
 
-    One update carries all the ready changes. If an earlier attempt has failed and its backoff has
-    not passed, hold the service and return no actions.
+    If an earlier attempt has failed and its backoff has not passed, it gets a hold instead.
     """
     service, (reason, why) = rollout.service, _update_reason(rollout)
     if service.update in PAUSED and not rollout.status.changes:
@@ -312,14 +328,9 @@ def _actions_to_update_service(rollout: ServiceRollout) -> Chain:
         count=0 if scales_to_zero else None,
     )
     if backoff := backoff_of(action, rollout.context):
-        rollout.hold_change(hold_for_backoff(rollout.ready[0].name, service.name, backoff))
-        return ()
-    verb = "it is being rolled back" if rollout.rolls_back else "it is being rolled"
-    for swap in action.swaps:
-        destination = swap.new_docker_names or f"a spec without {swap.secret}"
-        message = f"{verb} to {destination}"
-        rollout.report(swap.secret, State.ROLLING, reason, message, rank=Rank.UPDATE_SENT)
-    return (*label_writes_before_update(rollout), action)
+        hold = hold_for_backoff(rollout.ready[0].name, service.name, backoff)
+        return replace(rollout, change_holds=(*rollout.change_holds, hold))
+    return replace(rollout, update=action)
 
 
 def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:

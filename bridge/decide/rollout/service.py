@@ -1,77 +1,76 @@
-"""The working state of one service in one decision: the rules' inputs, and their results."""
+"""What one decision knows about a service: its ``Assessment``, and then its ``ServiceRollout``.
+
+Both are frozen, and neither has a finding. A rule reads one of them, and returns what it concludes.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, field
-from enum import Enum, auto
+from dataclasses import dataclass, replace
+from typing import Self
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.services.observed import ServiceObservation
-from bridge.model.advice.step import (
-    Steps,
-)
-from bridge.model.cycle.actions import Annotate, WakeUpdater
+from bridge.model.advice.step import Steps
+from bridge.model.cycle.actions import Annotate, RollService, WakeUpdater
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.findings import StatusFinding, top_ranked
-from bridge.model.cycle.ranks import Rank
 from bridge.model.cycle.rollout import RolloutStatus
-from bridge.model.reasons import Reason, ReasonFamily, State
-from bridge.model.stored.marks import BlockedRollout
+from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.health import Health
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, Task
 from bridge.model.swarm.task_history import TaskHistory
+from bridge.model.swarm.view import group_by_key
 
 _SLOW_FAILURE = 30.0
 
 
-@dataclass(kw_only=True, slots=True, eq=False)
-class ServiceRollout:
-    """The inputs and results for one service, which the steps of ``plan_rollouts`` fill in.
-
-    The steps run in this order: ``assess_service``, ``admit_changes``, ``hold_later_waves``,
-    ``coordinate_alias_switch``, ``schedule_updates``. Later parts of the cycle only read this
-    object, and the plan gets only immutable values.
+@dataclass(frozen=True, slots=True)
+class Fault:
+    """Something that is wrong with a service, with regard to one of its secrets.
 
     Attributes:
-        service, health, observed, context: The inputs, which ``assess_service`` sets.
-        bindings: The service's secrets, by name. Also an input.
-        status: Written by ``assess_service``. Its phase is ``UNKNOWN`` until that returns.
-            ``track_outage_after_update`` adds ``down_after`` at the end.
+        is_failure: Whether the service fails. Otherwise its tasks only cannot start, or cannot be
+            replaced.
+    """
+
+    secret: str
+    reason: Reason
+    message: str
+    is_failure: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Reverted:
+    """A secret that was just found to be reverted, or whose verdict changes in this cycle."""
+
+    secret: str
+
+
+type Conclusion = Annotate | Hold | Fault | Reverted | float
+"""A result of judging a service. A number is a time at which to decide again."""
+
+
+@dataclass(frozen=True, kw_only=True, eq=False)
+class Assessment:
+    """The facts about one service, from its spec, its tasks and the labels of its versions.
+
+    Attributes:
+        bindings: The service's secrets, by name.
+        changed_last: Names of the secrets in its latest rollout; all, if it never had one.
         updating: Whether the engine is running an update, the bridge's or not, that should finish
-            by itself. Written by ``assess_service``.
-        reverted: Names of the secrets that Swarm, an operator or a deploy was just found to have
-            reverted; they get no update in this cycle. Written within ``assess_service``.
-        cut_short: Whether a deploy has just undone the rollout, and changed nothing else. Written
-            by ``judge_reverted_rollouts``, within ``assess_service``.
-        abandons_update: Whether the update in flight is rolled back without a verdict, because no
-            task has come up and a newer version waits. Written by ``admit_changes``.
-        frees_alias: Whether the update takes the service off an alias, in the same cycle as all
-            other services, so that the alias can be switched. Written by
-            ``coordinate_alias_switch``.
-        ready: The changes that no rule has held so far. ``admit_changes`` fills the list; that step
-            and all later ones remove changes with ``defer_changes``. ``schedule_updates`` sends the
-            rest.
-        latest_block: The latest rollout whose new tasks could not start, as the version and its
-            ``blocked`` label. Written by ``admit_changes``, if a change is due.
-        counts_towards_limits: Whether the service counts towards ``max_services``, or is part of
-            the total if ``max_in_flight`` is a percentage. Written by ``admit_changes`` and
-            ``schedule_updates``.
-        queue_position: Its sort key among the services that wait only for ``max_in_flight``; None
-            if it is not one of them. Written by ``schedule_updates``.
+            by itself.
+        advancing: Names of the secrets on which its tasks are being replaced, or are baking.
+        is_replacing_lost_tasks: Whether tasks are missing only because their node was lost.
+        failure: How it fails although no rollout is being judged; None if it does not.
+        faults: The verdicts of this cycle, and whatever else is wrong with single secrets.
+        reverted: Names of the secrets that get no update in this cycle, since their bindings
+            predate a verdict.
+        rollout_holds: Why a rollout that has begun cannot go on.
         wake_updater: The action that gets a hung or wrongly paused Swarm update going again, by
-            changing a label of the service. Written by ``assess_service``.
-        notes: The labels to write, except those that precede the update. Added mostly by
-            ``judging.records``, within ``assess_service``.
-        holds: The changes that wait, with their reasons. Added by every step, mostly through
-            ``hold_rollout`` and ``defer_changes``.
-        notices: Warnings that hold nothing up. Added by ``assess_service`` for file fields and
-            templates, and by ``admit_changes`` and ``hold_later_waves`` through
-            ``add_notice_if_expiry_overrides_hold``.
-        wake: The times at which the decision may change without an event. Added by any step.
-        findings: The findings about each secret, by its name. Every step may add findings, but none
-            changes those of another step.
+            changing a label of the service.
+        notes: The labels to write, except those that precede the update.
+        wake: The times at which the decision may change without an event.
     """
 
     service: Service
@@ -80,29 +79,27 @@ class ServiceRollout:
     observed: ServiceObservation
     context: Context
     status: RolloutStatus
-    updating: bool = False
-    reverted: set[str] = field(default_factory=set)
-    cut_short: bool = False
-    abandons_update: bool = False
-    frees_alias: bool = False
-    ready: list[Binding] = field(default_factory=list)
-    latest_block: tuple[SecretVersion, BlockedRollout] | None = None
+    changed_last: frozenset[str]
+    updating: bool
+    advancing: frozenset[str] = frozenset()
+    is_replacing_lost_tasks: bool = False
+    failure: str | None = None
+    faults: tuple[Fault, ...] = ()
+    reverted: frozenset[str] = frozenset()
+    rollout_holds: tuple[Hold, ...] = ()
     wake_updater: WakeUpdater | None = None
-    notes: list[Annotate] = field(default_factory=list)
-    holds: list[Hold] = field(default_factory=list)
-    notices: list[Hold] = field(default_factory=list)
-    wake: list[float] = field(default_factory=list)
-    findings: dict[str, list[StatusFinding]] = field(init=False)
-    counts_towards_limits: bool = False
-    queue_position: tuple[int, ...] | None = None
-
-    def __post_init__(self) -> None:
-        self.findings = {name: [] for name in self.bindings}
+    notes: tuple[Annotate, ...] = ()
+    wake: tuple[float, ...] = ()
 
     @property
     def versions(self) -> list[SecretVersion]:
         """The versions in the service's spec."""
         return [binding.current for binding in self.bindings.values() if binding.current]
+
+    @property
+    def all_versions(self) -> list[SecretVersion]:
+        """Every version of the service's secrets, whether its spec has it or not."""
+        return [v for binding in self.bindings.values() for v in binding.target.all_versions]
 
     @property
     def history(self) -> TaskHistory:
@@ -210,6 +207,70 @@ class ServiceRollout:
         return any(change.matches_task_template(self.service) for change in self.status.changes)
 
     @property
+    def update_overdue_at(self) -> float:
+        """The time at which the service's latest update will have taken ``rollout.timeout``."""
+        return update_overdue_at(self.service, self.context)
+
+    def obstacles_to(self, secret: str) -> list[Fault | Hold]:
+        """Return the holds on a secret's rollout that need an operator, and then its faults."""
+        holds = [hold for hold in self.rollout_holds if hold.secret == secret and not hold.waits]
+        return [*holds, *(fault for fault in self.faults if fault.secret == secret)]
+
+    def has_yet_to_prove(self, version: SecretVersion) -> bool:
+        """Return whether a version is a candidate, and its rollout to the service unfinished."""
+        return not (version.is_rollout_complete or version.finished_rollout_to(self.service.id))
+
+    def when_tasks_are_steady(self, tasks: Iterable[Task]) -> list[float]:
+        """Return when each running task will count as having stayed up; no event announces that."""
+        seconds = self.history.seconds_to_count_as_staying_up
+        return [task.state_at + seconds for task in tasks if task.running]
+
+    def concluding(self, conclusions: Iterable[Conclusion]) -> Self:
+        """Return the record with further conclusions."""
+        new = tuple(conclusions)
+        if not new:
+            return self  # as after most steps
+        return replace(
+            self,
+            notes=(*self.notes, *(each for each in new if isinstance(each, Annotate))),
+            rollout_holds=(*self.rollout_holds, *(each for each in new if isinstance(each, Hold))),
+            faults=(*self.faults, *(each for each in new if isinstance(each, Fault))),
+            reverted=self.reverted | {each.secret for each in new if isinstance(each, Reverted)},
+            wake=(*self.wake, *(each for each in new if isinstance(each, int | float))),
+        )
+
+
+@dataclass(frozen=True, kw_only=True, eq=False)
+class ServiceRollout(Assessment):
+    """A service's assessment, with the changes that it gets now and those that are held.
+
+    Attributes:
+        ready: The changes that no rule has held so far. The scheduler sends them.
+        change_holds: Why each of the other changes waits.
+        notices: The holds that an expiring credential has overridden.
+        abandons_update: Whether the update in flight is rolled back without a verdict, because no
+            task has come up and a newer version waits.
+        frees_alias: Whether the update takes the service off an alias, in the same cycle as all
+            other services, so that the alias can be switched.
+        counts_towards_limits: Whether the service counts towards ``max_services``, or is part of
+            the total if ``max_in_flight`` is a percentage.
+        queue_position: Its sort key among the services that wait only for ``max_in_flight``; None
+            if it is not one of them.
+        update: The update that this cycle sends.
+        down_since: Since when it is known to have no task; None if it has one, or may be starting.
+    """
+
+    ready: tuple[Binding, ...] = ()
+    change_holds: tuple[Hold, ...] = ()
+    notices: tuple[Hold, ...] = ()
+    abandons_update: bool = False
+    frees_alias: bool = False
+    counts_towards_limits: bool = False
+    queue_position: tuple[int, ...] | None = None
+    update: RollService | None = None
+    down_since: float | None = None
+
+    @property
     def ready_names(self) -> set[str]:
         """The names of the secrets that the next update changes."""
         return {binding.name for binding in self.ready}
@@ -220,187 +281,73 @@ class ServiceRollout:
         return any(binding.is_rollback for binding in self.ready)
 
     @property
-    def update_overdue_at(self) -> float:
-        """The time at which the service's latest update will have taken ``rollout.timeout``."""
-        service, context = self.service, self.context
-        # ``update_started`` is by the engine's clock, so count from when this process first saw it.
-        first_seen = context.memory.first_observed_at(
-            service.id, context.now, service.update_started
-        )
-        return first_seen + context.rollout.timeout
+    def holds(self) -> tuple[Hold, ...]:
+        """All holds of the service, in the order in which they were decided."""
+        return self.rollout_holds + self.change_holds
+
+    @property
+    def unchanged_bindings(self) -> list[Binding]:
+        """The secrets that the next update leaves as they are."""
+        ready = self.ready_names
+        return [binding for name, binding in self.bindings.items() if name not in ready]
+
+    def latest_hold_of(self, secret: str) -> Hold | None:
+        """Return the hold that was decided last for one of the service's secrets."""
+        return next((hold for hold in reversed(self.holds) if hold.secret == secret), None)
 
     @property
     def decision(self) -> Decision:
         """The labels, holds, notices and wakeups for the service; its update is not included."""
-        chains, holds = each_action_in_own_chain(*self.notes, self.wake_updater), tuple(self.holds)
-        wake = (*self.wake, *(hold.until for hold in holds if hold.until is not None))
-        return Decision(chains=chains, holds=holds, notices=tuple(self.notices), wake=wake)
+        chains = each_action_in_own_chain(*self.notes, self.wake_updater)
+        wake = (*self.wake, *(hold.until for hold in self.holds if hold.until is not None))
+        return Decision(chains=chains, holds=self.holds, notices=self.notices, wake=wake)
 
-    def wake_when_tasks_are_steady(self, tasks: Iterable[Task]) -> None:
-        """Schedule a cycle for when each running task will count as having stayed up.
+    def holding(self, holds: Iterable[Hold]) -> Self:
+        """Return the record without the changes that ``holds`` name in its next update.
 
-        No Swarm event announces that moment.
+        Of several holds for one secret, only the last is kept. An ``expiry_notice`` holds nothing.
         """
-        self.wake += [
-            task.state_at + self.history.seconds_to_count_as_staying_up
-            for task in tasks
-            if task.running
-        ]
-
-    def add_finding(self, finding: StatusFinding) -> None:
-        """Add a finding on the service."""
-        self.findings[finding.secret].append(finding)
-
-    def report(
-        self,
-        secret: str,
-        state: State,
-        reason: Reason,
-        message: str = "",
-        steps: Steps = (),
-        *,
-        rank: Rank | None = None,
-    ) -> None:
-        """Add a finding about one secret of the service.
-
-        Without ``rank``, the finding's rank follows from its state and reason.
-        """
-        finding = StatusFinding(
-            rank=rank or _default_rank_of_finding(state, reason),
-            secret=secret,
-            service=self.service.name,
-            state=state,
-            reason=reason,
-            message=message,
-            steps=steps,
+        new = tuple(holds)
+        if not new:
+            return self  # as after most rules
+        held = {hold.secret: hold for hold in new if not is_expiry_notice(hold)}
+        return replace(
+            self,
+            ready=tuple(binding for binding in self.ready if binding.name not in held),
+            change_holds=(*self.change_holds, *held.values()),
+            notices=(*self.notices, *filter(is_expiry_notice, new)),
         )
-        self.add_finding(finding)
 
-    def top_failure_for_secret(self, secret: str) -> StatusFinding | None:
-        """Return the top-ranked ``DEGRADED`` finding about a secret; None without any."""
-        failures = [each for each in self.findings[secret] if each.state == State.DEGRADED]
-        return top_ranked(failures) if failures else None
-
-    def is_synced(self, secret: str) -> bool:
-        """Return whether all findings about a secret have the state ``SYNCED``.
-
-        Such findings are warnings at most.
-        """
-        return all(finding.state == State.SYNCED for finding in self.findings[secret])
-
-    def hold_rollout(self, hold: Hold) -> None:
-        """Add and report a hold that says why the rollout already under way cannot go on."""
-        self.holds.append(hold)
-        self.add_finding(hold.as_finding(Rank.ROLLOUT_HELD))
-
-    def hold_change(self, hold: Hold) -> None:
-        """Add and report a hold that says why a pending change is not sent yet."""
-        self.holds.append(hold)
-        if not self._may_be_down_during_hold(hold):
-            self.add_finding(hold.as_finding(Rank.CHANGE_HELD))
-            return
-        self.add_finding(hold.as_finding(Rank.CHANGE_HELD_WHILE_DOWN))
-        failure = self.top_failure_for_secret(hold.secret)
-        if failure and self.service.is_job and not hold.waits:
-            message = f"{failure.message}; {hold.message}"
-            self.report(
-                hold.secret, State.DEGRADED, hold.reason, message, rank=Rank.FAILING_JOB_HELD
-            )
-
-    def _may_be_down_during_hold(self, hold: Hold) -> bool:
-        """Return whether the service lacks tasks, or may fail while the hold lasts."""
-        if self.status.lacks_tasks:
-            return True
-        if hold.waits and hold.reason.family != ReasonFamily.GATE:
-            return False  # all tasks are up, and the change follows shortly
-        if self.service.desired_tasks and any(
-            b.names_removed_secret for b in self.bindings.values()
-        ):
-            return True  # no new task can start
-        loop = self.health.loop
-        if loop is None:
-            return False
-        # With `start-first`, the old tasks stay up while nodes refuse one new task after another.
-        return not (hold.reason.family == ReasonFamily.BLOCKED and loop.latest.failed_to_start)
-
-    def defer_changes(self, holds: Iterable[Hold]) -> None:
-        """Keep the secrets that ``holds`` name out of the next update, and report the holds.
-
-        Of several holds for one secret, only the last is added.
-        """
-        held = {hold.secret: hold for hold in holds}
-        self.ready = [binding for binding in self.ready if binding.name not in held]
-        for hold in held.values():
-            self.hold_change(hold)
-
-    def defer_update(
+    def holding_update(
         self, reason: Reason, message: str, *, waits: bool = False, steps: Steps = ()
-    ) -> None:
-        """Hold all ready changes for one reason."""
-        self.defer_changes(
+    ) -> Self:
+        """Return the record with all ready changes held for one reason."""
+        return self.holding(
             b.make_hold(reason, message, waits=waits, steps=steps) for b in self.ready
         )
 
-    def add_notice_if_expiry_overrides_hold(self, binding: Binding, despite: str) -> None:
-        """Add a notice that an expiring credential is replaced despite a hold.
 
-        ``despite`` describes the hold. A change that is urgent for another reason gets no notice.
-        """
-        if not binding.is_expiring:
-            return  # only an expiry is announced
-        message = f"{binding.expiry_reason}, so it is rolled though {despite}"
-        self.notices.append(binding.make_hold(Reason.FORCED_BY_EXPIRY, message))
+def group_by_secret(rollouts: Iterable[ServiceRollout]) -> dict[str, tuple[ServiceRollout, ...]]:
+    """Return the services of each secret that has any, by the secret's name."""
+    return group_by_key((name, rollout) for rollout in rollouts for name in rollout.bindings)
 
 
-def _default_rank_of_finding(state: State, reason: Reason) -> Rank:
-    by_state = {
-        State.SYNCED: Rank.REMARK,
-        State.ROLLING: Rank.PROGRESS,
-        State.HELD: Rank.ROLLOUT_HELD,
-    }
-    if state in by_state:
-        return by_state[state]
-    if reason == Reason.SERVICE_UNHEALTHY:
-        return Rank.UNHEALTHY
-    return Rank.UNPLACED if reason.family == ReasonFamily.BLOCKED else Rank.VERDICT
+def update_overdue_at(service: Service, context: Context) -> float:
+    """Return when a service's latest update will have taken ``rollout.timeout``."""
+    # ``update_started`` is by the engine's clock, so count from when this process first saw it.
+    first_seen = context.memory.first_observed_at(service.id, context.now, service.update_started)
+    return first_seen + context.rollout.timeout
 
 
-_HELD_CHANGES = (Rank.CHANGE_HELD, Rank.CHANGE_HELD_WHILE_DOWN)
+def expiry_notice(binding: Binding, despite: str) -> Hold:
+    """Return what a rule gives in place of its hold, if an expiring credential overrides that.
 
-_RANKS_WITHOUT_VERDICT = (Rank.KEEPS_CRASHING, Rank.STILL_DOWN)
-"""The ranks of the failures that are only reported, and stop no update."""
-
-
-class RolloutOutlook(Enum):
-    """Whether a secret's rollout to a service has nothing to do, is advancing, or is stuck."""
-
-    AT_REST = auto()
-    ADVANCING = auto()
-    STUCK = auto()  # it fails, or somebody must lift a hold
-
-
-def outlook_of(rollout: ServiceRollout, secret: str) -> RolloutOutlook:
-    """Return whether a service will reach a secret's version without an operator's help.
-
-    The rules that wait for a service, such as waves, ask this. The answer follows from all findings
-    that this cycle has added so far, not only from the one that `status` shows. So a change in the
-    order of ``Rank`` changes no action.
+    ``despite`` describes the hold. A change that is urgent for another reason needs no notice.
     """
-    findings = [
-        each for each in rollout.findings[secret] if each.rank not in _RANKS_WITHOUT_VERDICT
-    ]
-    kinds = {finding.rank for finding in findings}
-    states = {finding.state for finding in findings}
-    if Rank.UPDATE_SENT in kinds:
-        return RolloutOutlook.ADVANCING
-    if State.DEGRADED in states and Rank.CHANGE_HELD not in kinds:
-        return RolloutOutlook.STUCK  # unless it is up again, and only its next change is held
-    for finding in findings:
-        if finding.rank in _HELD_CHANGES:
-            # A change that only waits for its turn also ends a blocked rollout.
-            return (
-                RolloutOutlook.ADVANCING if finding.state == State.ROLLING else RolloutOutlook.STUCK
-            )
-    if State.HELD in states:
-        return RolloutOutlook.STUCK
-    return RolloutOutlook.ADVANCING if State.ROLLING in states else RolloutOutlook.AT_REST
+    message = f"{binding.expiry_reason}, so it is rolled though {despite}"
+    return binding.make_hold(Reason.FORCED_BY_EXPIRY, message)
+
+
+def is_expiry_notice(hold: Hold) -> bool:
+    """Return whether a rule has let the change pass, and only announces that."""
+    return hold.reason == Reason.FORCED_BY_EXPIRY

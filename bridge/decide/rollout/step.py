@@ -1,11 +1,13 @@
 """The rollout step of a cycle: bindings, status and verdicts, admission, waves, scheduling."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+from itertools import chain
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain, merge_decisions
 from bridge.decide.rollout.admitting.admission import admit_changes
+from bridge.decide.rollout.admitting.broken_spec import hold_if_spec_has_removed_secret
 from bridge.decide.rollout.admitting.deploys import coordinate_alias_switch
 from bridge.decide.rollout.admitting.waves import hold_later_waves
 from bridge.decide.rollout.assessing.proof import partly_proved_version
@@ -16,26 +18,16 @@ from bridge.decide.rollout.binding.bindings import (
     hold_conflicting_files,
     rollback_if_newer_version_is_held,
 )
-from bridge.decide.rollout.judging.records import forget_counts_of_jobs_scaled_up
-from bridge.decide.rollout.reporting.conditions import (
-    report_crash_loop,
-    report_service_down,
-    report_swarm_gave_up,
-)
-from bridge.decide.rollout.reporting.file_fields import (
+from bridge.decide.rollout.file_fields import (
     answer_file_field_requests,
+    notices_on_files,
     pending_requests_to_apply_file_fields,
 )
-from bridge.decide.rollout.reporting.unrepaired import (
-    hold_if_spec_has_removed_secret,
-    report_failing_service_with_held_update,
-)
+from bridge.decide.rollout.judging.records import forget_count_of_job_scaled_up
 from bridge.decide.rollout.scheduler import schedule_updates
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import Assessment, ServiceRollout, group_by_secret
 from bridge.decide.rollout.situations.availability import (
-    record_restarts,
-    track_downtime,
-    track_outage_after_update,
+    track_outages,
 )
 from bridge.decide.rollout.units import hold_incomplete_units
 from bridge.decide.versions.aliases import AliasState, alias_state_of
@@ -64,7 +56,7 @@ class RolloutDecision:
     users: Mapping[str, Sequence[ServiceRollout]]
     verifications: tuple[Verification, ...]
     moving: bool
-    aliases: Mapping[str, AliasState] = field(default_factory=dict)
+    aliases: Mapping[str, AliasState]
 
 
 def plan_rollouts(
@@ -77,43 +69,29 @@ def plan_rollouts(
     """
     fields = pending_requests_to_apply_file_fields(targets, context)
     at_once = frozenset(name for name, refused in fields.items() if not refused)
-    bound = bindings_by_service(targets, at_once, context)
-    rollouts, users = _assess_services_and_admit_changes(bound, targets, requested, context)
-    # A newer version makes a rollback or repair needless, but only if that version is not held.
-    # Otherwise the service falls back to the rollback or repair. That may hold up the change of
-    # another secret, which then falls back too.
-    while stranded := _fallback_changes_for_held_updates(rollouts):
-        wake = {rollout.service.id: rollout.decision.wake for rollout in stranded}
-        for rollout, fallbacks in stranded.items():
-            bindings = {**rollout.bindings, **fallbacks}
-            bound[rollout.service.id] = bindings | hold_conflicting_files(bindings, context.swarm)
-        rollouts, users = _assess_services_and_admit_changes(bound, targets, requested, context)
-        for rollout in rollouts:
-            rollout.wake += wake.get(rollout.service.id, ())  # the hold may end before the fallback
-    for rollout in rollouts:
-        hold_if_spec_has_removed_secret(rollout)
-        report_failing_service_with_held_update(rollout)
-    aliases = _coordinate_alias_switches(targets, users, context)
-    for rollout in rollouts:
-        hold_incomplete_units(rollout)  # last, since any step may have held part of a unit (I18)
-    updates = Decision(chains=schedule_updates(rollouts, context))
-    gap_marks = []
-    for rollout in rollouts:
-        report_crash_loop(rollout)
-        report_swarm_gave_up(rollout)
-        down_since, marks = track_downtime(rollout)
-        gap_marks += marks
-        if down_since is not None:
-            report_service_down(rollout)
-        track_outage_after_update(rollout, down_since)
+    rollouts = _admit_changes_or_fallbacks(
+        bindings_by_service(targets, at_once, context), requested, context
+    )
+    rollouts = [hold_if_spec_has_removed_secret(r) if r.ready else r for r in rollouts]
+    rollouts, aliases = _coordinate_alias_switches(targets, rollouts, context)
+    # Last, since any step may have held part of a unit (I18).
+    rollouts, updates = schedule_updates(list(map(hold_incomplete_units, rollouts)), context)
+
+    rollouts, outage_labels = track_outages(rollouts)
+    users = {target.secret.name: () for target in targets} | group_by_secret(rollouts)
+    bindings = chain.from_iterable(rollout.bindings.values() for rollout in rollouts)
+    counts = chain.from_iterable(map(forget_count_of_job_scaled_up, rollouts))
     general = Decision(
-        holds=tuple(_holds_for_missing_services(context))
-    ) + answer_file_field_requests(fields, users, context.swarm)
-    notes = (*record_restarts(rollouts), *forget_counts_of_jobs_scaled_up(rollouts))
-    general += Decision(chains=each_action_in_own_chain(*notes, *gap_marks))
+        chains=each_action_in_own_chain(*counts, *outage_labels),
+        holds=tuple(_holds_for_missing_services(context)),
+        notices=tuple(chain.from_iterable(map(notices_on_files, bindings))),
+    )
+    answers = answer_file_field_requests(fields, users, context.swarm)
     return RolloutDecision(
         # Verdicts precede updates, so that a crash in between cannot exceed ``max_in_flight``.
-        decision=merge_decisions((general, *(rollout.decision for rollout in rollouts), updates)),
+        decision=merge_decisions(
+            (answers, general, *(r.decision for r in rollouts), Decision(chains=updates))
+        ),
         rollouts={rollout.service.name: rollout.status for rollout in rollouts},
         users=users,
         verifications=tuple(filter(None, (r.observed.verification for r in rollouts))),
@@ -122,58 +100,58 @@ def plan_rollouts(
     )
 
 
-def _assess_services_and_admit_changes(
-    bound: Mapping[str, Mapping[str, Binding]],
-    targets: Sequence[SecretTarget],
-    requested: frozenset[str],
-    context: Context,
-) -> tuple[list[ServiceRollout], dict[str, list[ServiceRollout]]]:
+def _admit_changes_or_fallbacks(
+    bound: Mapping[str, Mapping[str, Binding]], requested: frozenset[str], context: Context
+) -> list[ServiceRollout]:
     """Assess every service that has or gets a secret, and decide which changes it may get now.
 
-    Return the services as one list, and also grouped by the name of each secret that they use.
+    A newer version makes a rollback or repair needless, but only if that version is not held.
+    Otherwise the service falls back to the rollback or repair, and is assessed again with that. It
+    may hold up the change of another secret, which then falls back too.
     """
     # The services come in the configuration's order, and then all others by name.
     by_name = context.swarm.service_by_name
     listed = (mapping.service for secret in context.desired.secrets for mapping in secret.services)
     services = filter(None, map(by_name.get, dict.fromkeys((*listed, *sorted(by_name)))))
-    rollouts = [assess_service(s, bound[s.id], context) for s in services if s.id in bound]
-    users: dict[str, list[ServiceRollout]] = {target.secret.name: [] for target in targets}
-    for rollout in rollouts:
-        for name in rollout.bindings:
-            users[name].append(rollout)
-    admit_changes(rollouts, requested, context)
-    hold_later_waves(rollouts, users, context)
-    for rollout in rollouts:
-        hold_incomplete_units(rollout)  # so that a whole unit falls back to its rollback
-    return rollouts, users
+    assessments = [assess_service(s, bound[s.id], context) for s in services if s.id in bound]
+    while True:
+        admitted = hold_later_waves(admit_changes(assessments, requested, context), context)
+        rollouts = list(map(hold_incomplete_units, admitted))  # so that a whole unit falls back
+        fallbacks = list(map(_fallbacks_for_held_changes, rollouts))
+        if not any(fallbacks):
+            return rollouts
+        assessments = [
+            _assess_with_fallbacks(rollout, changes) if changes else assessment
+            for assessment, rollout, changes in zip(assessments, rollouts, fallbacks, strict=True)
+        ]
 
 
-def _fallback_changes_for_held_updates(
-    rollouts: Sequence[ServiceRollout],
-) -> dict[ServiceRollout, dict[str, Binding]]:
+def _assess_with_fallbacks(rollout: ServiceRollout, fallbacks: Mapping[str, Binding]) -> Assessment:
+    bindings = {**rollout.bindings, **fallbacks}
+    bindings |= hold_conflicting_files(bindings, rollout.context.swarm)
+    assessment = assess_service(rollout.service, bindings, rollout.context)
+    return assessment.concluding(rollout.decision.wake)  # the hold may end before the fallback
+
+
+def _fallbacks_for_held_changes(rollout: ServiceRollout) -> dict[str, Binding]:
     """Return the rollbacks and repairs to make instead of updates to newer versions that are held.
 
     Otherwise a service would stay on a failed version or a broken spec for as long as the hold
-    lasts. The result is keyed by service, and then by the secret's name.
+    lasts. The result is keyed by the secret's name.
     """
-    stranded: dict[ServiceRollout, dict[str, Binding]] = {}
-    for rollout in rollouts:
-        ready = rollout.ready_names
-        for name, binding in rollout.bindings.items():
-            if binding.repair and name not in ready:
-                stranded.setdefault(rollout, {})[name] = binding.repair
-        for hold in rollout.holds:
-            if hold.secret in ready:
-                continue  # the hold concerns the present version, which is being replaced
-            if hold.reason in (Reason.LOOKING_AGAIN, Reason.WISHED):
-                continue  # these end within seconds, and a rollback would restart tasks twice
-            if rollback := rollback_if_newer_version_is_held(
-                rollout.bindings[hold.secret], rollout.context.swarm
-            ):
-                stranded.setdefault(rollout, {})[hold.secret] = rollback
-        if rollout.abandons_update and not ready and (undo := _rollbacks_of_update(rollout)):
-            stranded.setdefault(rollout, {}).update(undo)
-    return stranded
+    ready = rollout.ready_names
+    fallbacks = {b.name: b.repair for b in rollout.unchanged_bindings if b.repair}
+    for hold in rollout.holds:
+        if hold.secret in ready:
+            continue  # the hold concerns the present version, which is being replaced
+        if hold.reason in (Reason.LOOKING_AGAIN, Reason.WISHED):
+            continue  # these end within seconds, and a rollback would restart tasks twice
+        binding = rollout.bindings[hold.secret]
+        if rollback := rollback_if_newer_version_is_held(binding, rollout.context.swarm):
+            fallbacks[hold.secret] = rollback
+    if rollout.abandons_update and not ready:
+        fallbacks |= _rollbacks_of_update(rollout)
+    return fallbacks
 
 
 def _rollbacks_of_update(rollout: ServiceRollout) -> dict[str, Binding]:
@@ -189,16 +167,19 @@ def _rollbacks_of_update(rollout: ServiceRollout) -> dict[str, Binding]:
 
 
 def _coordinate_alias_switches(
-    targets: Sequence[SecretTarget], users: Mapping[str, Sequence[ServiceRollout]], context: Context
-) -> dict[str, AliasState]:
-    by_name = {}
-    for target in targets:
-        if target.secret.aliases:
-            partly_proved = partly_proved_version(target, users[target.secret.name], context)
-            by_name[target.secret.name] = alias_state_of(target, context, partly_proved)
-    for name, aliases in by_name.items():
-        coordinate_alias_switch(name, aliases, users[name])
-    return by_name
+    targets: Sequence[SecretTarget], rollouts: Sequence[ServiceRollout], context: Context
+) -> tuple[list[ServiceRollout], dict[str, AliasState]]:
+    """Return the services with the holds that aliases need, and the state of each alias."""
+    users = group_by_secret(rollouts)
+    by_id = {rollout.service.id: rollout for rollout in rollouts}
+    aliases = {}
+    for target in (target for target in targets if target.secret.aliases):
+        name = target.secret.name
+        partly_proved = partly_proved_version(target, users.get(name, ()), context)
+        aliases[name] = alias_state_of(target, context, partly_proved)
+        own = [by_id[rollout.service.id] for rollout in users.get(name, ())]
+        by_id |= {r.service.id: r for r in coordinate_alias_switch(name, aliases[name], own)}
+    return list(by_id.values()), aliases
 
 
 def _holds_for_missing_services(context: Context) -> Iterator[Hold]:

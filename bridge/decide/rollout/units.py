@@ -15,7 +15,7 @@ from itertools import takewhile
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding, waves_for
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import Assessment, ServiceRollout
 from bridge.decide.versions.pairs import (
     Files,
     files_of_service,
@@ -37,14 +37,14 @@ _Ties = Mapping[str, set[Hashable]]
 
 
 def unit_of(
-    rollout: ServiceRollout, version: SecretVersion, among: Iterable[SecretVersion]
+    rollout: Assessment, version: SecretVersion, among: Iterable[SecretVersion]
 ) -> set[str]:
     """Return the names of the secrets whose versions are a unit with ``version``, and its own."""
     ties = {each.secret: _ties_of(rollout, each) for each in (*among, version)}
     return _tied_to({version.secret}, ties)
 
 
-def _ties_of(rollout: ServiceRollout, version: SecretVersion) -> set[Hashable]:
+def _ties_of(rollout: Assessment, version: SecretVersion) -> set[Hashable]:
     """Return the ties of a version that the service has, or is to get."""
     binding, service = rollout.bindings[version.secret], rollout.service
     ties: set[Hashable] = set()
@@ -93,7 +93,7 @@ def _is_repeat(version: SecretVersion) -> bool:
     return version.since is not None and version.since.version < version.identity.version
 
 
-def rest_of_failed_unit(rollout: ServiceRollout, binding: Binding) -> list[SecretVersion]:
+def rest_of_failed_unit(rollout: Assessment, binding: Binding) -> list[SecretVersion]:
     """Return the versions that must follow one which is rolled back after a failure.
 
     They came in the same update. An operator's rollback takes only what it names.
@@ -126,7 +126,7 @@ def without_turns_within_units(rollout: ServiceRollout, holds: Iterable[Hold]) -
     return [hold for hold in holds if hold not in turns or hold.secret not in going]
 
 
-def hold_incomplete_units(rollout: ServiceRollout) -> None:
+def hold_incomplete_units(rollout: ServiceRollout) -> ServiceRollout:
     """Hold each ready change that would break a pair (I18), or go without the rest of its unit."""
     bindings, swarm = rollout.bindings, rollout.context.swarm
     if any(version.keys for binding in rollout.ready for version in binding.target.all_versions):
@@ -139,15 +139,16 @@ def hold_incomplete_units(rollout: ServiceRollout) -> None:
             swarm=swarm,
             service=rollout.service.name,
         )
-        rollout.defer_changes(pair_holds)
+        rollout = rollout.holding(pair_holds)
     if not 0 < len(rollout.ready) < len(bindings):
-        return
+        return rollout
     if holds := [*_hold_new_versions(rollout), *_hold_rollbacks(rollout)]:
-        rollout.defer_changes(holds)
-        hold_incomplete_units(rollout)  # an urgent change may be left as half of a pair
+        # An urgent change may be left as half of a pair.
+        return hold_incomplete_units(rollout.holding(holds))
+    return rollout
 
 
-def _good_files_that_it_lacks(rollout: ServiceRollout) -> Files:
+def _good_files_that_it_lacks(rollout: Assessment) -> Files:
     """Return the last good version of each file that is added: a new one must fit as that did."""
     added = (b.target for b in rollout.bindings.values() if b.swap and not b.files.references)
     good = (next((v for v in each.versions if v.is_rollout_complete), None) for each in added)
@@ -197,7 +198,7 @@ def _hold_for_other_secret(
     return binding.make_hold(Reason.WAITING_FOR_TURN, f"{message}: {why}", steps=steps)
 
 
-def follows_waves_of_other_half(rollout: ServiceRollout, binding: Binding) -> bool:
+def follows_waves_of_other_half(rollout: Assessment, binding: Binding) -> bool:
     """Return whether half of a pair passes its waves, since those of the other half are opposite.
 
     The half that the configuration lists first decides the order.

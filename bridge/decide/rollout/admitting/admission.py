@@ -9,6 +9,7 @@ rules then choose among the changes that passed, because one update carries them
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from math import inf
 
@@ -24,9 +25,13 @@ from bridge.decide.rollout.admitting.gates import (
 from bridge.decide.rollout.binding.bindings import Binding, rollback_if_newer_version_is_held
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging import recovery
-from bridge.decide.rollout.judging.records import latest_blocked_rollout
 from bridge.decide.rollout.judging.verdict import crashed_before_update
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import (
+    Assessment,
+    ServiceRollout,
+    expiry_notice,
+    is_expiry_notice,
+)
 from bridge.decide.rollout.situations.availability import task_start_deadline
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.units import hold_incomplete_units, without_turns_within_units
@@ -49,36 +54,40 @@ _OTHER_SECRET_FIRST_MESSAGE = "waits until the service has tried another secret'
 
 
 def admit_changes(
-    rollouts: Sequence[ServiceRollout], requested: frozenset[str], context: Context
-) -> None:
-    """Put the changes that each service may get now into its ``ready`` list, and hold the rest."""
+    assessments: Sequence[Assessment], requested: frozenset[str], context: Context
+) -> list[ServiceRollout]:
+    """Return each service with the changes that it may get now, and a hold for every other one."""
+    unapproved = _services_needing_approval(assessments, context)
     peers = Peers(
-        rollouts_by_id={rollout.service.id: rollout for rollout in rollouts},
+        rollouts_by_id={rollout.service.id: rollout for rollout in assessments},
         secrets_with_request=requested,
         newly_failed_on={
             note.secret_id: rollout.service.name
-            for rollout in rollouts
+            for rollout in assessments
             for note in rollout.notes
             if note.reason == Reason.ROLL_FAILED
         },
-        awaiting_verdict_on=_versions_awaiting_verdict(rollouts, context),
-        unapproved_count=_count_services_needing_approval(rollouts, context),
+        awaiting_verdict_on=_versions_awaiting_verdict(assessments, context),
+        unapproved_count=len(unapproved),
     )
-    for rollout in rollouts:
-        if rollout.status.phase == Phase.UNKNOWN:
-            continue  # after an inconsistent read, ``assess_service`` has held everything
-        for name, binding in rollout.bindings.items():
-            # The binding of a secret that was just reverted predates the verdict on it. A change
-            # that cannot be made is included, so that a gate reports the reason.
-            if binding.hold or (binding.swap and name not in rollout.reverted):
-                rollout.ready.append(binding)
-        if rollout.ready:
-            _apply_gates_and_rules(peers, rollout)
+    rollouts = (
+        ServiceRollout(
+            **vars(each), ready=_due_changes(each), counts_towards_limits=each in unapproved
+        )
+        for each in assessments
+    )
+    return [_admit(peers, rollout) if rollout.ready else rollout for rollout in rollouts]
 
 
-def _versions_awaiting_verdict(
-    rollouts: Sequence[ServiceRollout], context: Context
-) -> dict[str, str]:
+def _due_changes(rollout: Assessment) -> tuple[Binding, ...]:
+    """Return the changes to decide on. One that cannot be made is included, for its hold."""
+    if rollout.status.phase == Phase.UNKNOWN:
+        return ()  # after an inconsistent read, ``assess_service`` has held everything
+    bindings = rollout.bindings.values()
+    return tuple(b for b in bindings if b.hold or (b.swap and b.name not in rollout.reverted))
+
+
+def _versions_awaiting_verdict(rollouts: Sequence[Assessment], context: Context) -> dict[str, str]:
     """Return the versions whose verdict must wait for the next cycle.
 
     The result maps each version's id to the name of a service whose update Swarm has paused or
@@ -95,47 +104,70 @@ def _versions_awaiting_verdict(
     return unjudged
 
 
-def _count_services_needing_approval(rollouts: Sequence[ServiceRollout], context: Context) -> int:
-    """Count the services that are due for a new version whose rollout nobody has approved.
+def _services_needing_approval(rollouts: Sequence[Assessment], context: Context) -> set[Assessment]:
+    """Return the services that are due for a new version whose rollout nobody has approved.
 
     If there are more than ``max_services``, they wait for approval unless their change is urgent.
     A version whose rollout has begun is not counted, nor is a job that an update would run again.
-
-    Also set ``counts_towards_limits`` on each counted service. Return 0 if ``max_services`` is not
-    set.
+    Without ``max_services``, none is counted.
     """
     if context.desired.max_services is None:
-        return 0
-    for rollout in rollouts:
-        if rollout.service.update_would_rerun:
-            continue  # no task of a job is restarted
+        return set()
+    return {
+        rollout
+        for rollout in rollouts
+        if not rollout.service.update_would_rerun
         # A rollback or repair in between must not bring the count below the limit.
-        changes = (binding.postponed or binding for binding in rollout.bindings.values())
-        if any(counts_towards_max_services(binding, context) for binding in changes):
-            rollout.counts_towards_limits = True
-    return sum(rollout.counts_towards_limits for rollout in rollouts)
+        if any(
+            counts_towards_max_services(b.postponed or b, context)
+            for b in rollout.bindings.values()
+        )
+    }
 
 
-def _apply_gates_and_rules(peers: Peers, rollout: ServiceRollout) -> None:
-    rollout.latest_block = latest_blocked_rollout(rollout)
-    gates = admission_gates(peers)
-    holds = []
-    for binding in rollout.ready:
-        for gate in gates:
-            if hold := gate(rollout, binding):
-                holds.append(hold)
-                break
-    rollout.defer_changes(holds)
-    hold_incomplete_units(rollout)  # or others would wait for the turn of a change that cannot go
-    for rule in _admission_rules(peers):
-        if rollout.ready:
-            rollout.defer_changes(without_turns_within_units(rollout, rule(rollout)))
-    hold_incomplete_units(rollout)
+def _admit(peers: Peers, rollout: ServiceRollout) -> ServiceRollout:
+    # Whole units are held at once, or others would wait for the turn of a change that cannot go.
+    rollout = hold_incomplete_units(rollout.holding(_holds_of_gates(peers, rollout)))
+    # For the same reason, these two come before the rules that choose among the changes.
+    rollout = _apply(rollout, partial(_hold_for_approval, peers), recovery.hold_retries_not_yet_due)
+    if _must_abandon_update(rollout):
+        rollout = replace(rollout, abandons_update=True)
+    rollout = _apply(
+        rollout,
+        _hold_until_spec_has_run,
+        _hold_to_try_one_candidate_at_a_time,
+        _hold_other_changes_to_try_urgent_suspect,
+        _hold_to_try_suspects_one_at_a_time,
+        _hold_if_rollback_credential_may_be_lost,
+        partial(_hold_if_another_change_is_about_to_join, peers),
+        _hold_to_batch_further_changes,
+    )
+    rollout = hold_incomplete_units(rollout)
 
     # Announce a rollout outside the windows only now, when no admission rule can still hold it.
-    if next_window_opening(rollout.context.rollout.windows, rollout.context.now) is not None:
-        for binding in rollout.ready:
-            rollout.add_notice_if_expiry_overrides_hold(binding, "rollout.windows is closed")
+    if next_window_opening(rollout.context.rollout.windows, rollout.context.now) is None:
+        return rollout
+    expiring = (binding for binding in rollout.ready if binding.is_expiring)
+    return rollout.holding(expiry_notice(b, "rollout.windows is closed") for b in expiring)
+
+
+def _holds_of_gates(peers: Peers, rollout: ServiceRollout) -> Iterator[Hold]:
+    """Yield the hold of the first gate that each change does not pass, and the notices before."""
+    gates = admission_gates(peers)
+    for binding in rollout.ready:
+        for hold in filter(None, (gate(rollout, binding) for gate in gates)):
+            yield hold
+            if not is_expiry_notice(hold):
+                break
+
+
+def _apply(
+    rollout: ServiceRollout, *rules: Callable[[ServiceRollout], Iterable[Hold]]
+) -> ServiceRollout:
+    for rule in rules:
+        if rollout.ready:
+            rollout = rollout.holding(without_turns_within_units(rollout, rule(rollout)))
+    return rollout
 
 
 # --- the rules ------------------------------------------------------------------------------------
@@ -148,52 +180,76 @@ def _hold_until_spec_has_run(rollout: ServiceRollout) -> Iterator[Hold]:
     replaced that, Swarm could stop a further task, and would roll back to `db_v2`. So `db_v3` waits
     until `db_v2` has run, or until `api` has its tasks on `db_v1` again.
     """
-    if any(change.record.repairs for change in rollout.status.changes):
-        return  # the spec of its old tasks is broken, and no place to return to
-    if _replaces_open_version(rollout) and _would_update_risk_working_tasks(rollout):
-        yield from _hold_until_open_rollout_has_finished(rollout)
+    until = _risk_to_working_tasks_ends_at(rollout)
+    if rollout.context.now < until:
+        yield from _hold_until_open_rollout_has_finished(rollout, until)
 
 
-def _would_update_risk_working_tasks(rollout: ServiceRollout) -> bool:
-    """Return whether the service works, but its spec has yet to run or a task is being replaced."""
-    status, health = rollout.status, rollout.health
-    if not health.running or crashed_before_update(rollout, status.changes):
-        return False
-    sent_at = rollout.context.last_update_by_service.get(rollout.service.id, -inf)
-    if rollout.context.now < sent_at + UPDATE_VISIBLE_AFTER:
-        rollout.wake.append(sent_at + UPDATE_VISIBLE_AFTER)
-        return True  # the tasks do not show that update yet
-    if _has_spec_yet_to_run(rollout):
-        return True
+def _replaces_version_on_working_service(rollout: ServiceRollout) -> bool:
+    changes = rollout.status.changes
+    if any(change.record.repairs for change in changes):
+        return False  # the spec of its old tasks is broken, and no place to return to
+    is_replaced = _replaces_open_version(rollout) and bool(rollout.health.running)
+    return is_replaced and not crashed_before_update(rollout, changes)
+
+
+def _latest_update_visible_at(rollout: Assessment) -> float:
+    return (
+        rollout.context.last_update_by_service.get(rollout.service.id, -inf) + UPDATE_VISIBLE_AFTER
+    )
+
+
+def _risk_to_working_tasks_ends_at(rollout: ServiceRollout) -> float:
+    """Return until when the service works, but its spec has yet to run or a task is replaced."""
+    status, health, now = rollout.status, rollout.health, rollout.context.now
+    if not _replaces_version_on_working_service(rollout):
+        return 0.0
+    if now < (visible_at := _latest_update_visible_at(rollout)):
+        return visible_at  # the tasks do not show that update yet
+    if _depends_on_old_tasks(rollout):
+        if _falls_back_to_rollback(rollout):
+            return inf
+        first_up_at = min(rollout.observed.watch.up_since.values(), default=inf)
+        if status.in_flight and now < (has_run_at := first_up_at + rollout.service.monitor):
+            return has_run_at
     starts = [task.created for task in rollout.observed.tasks if task.is_starting]
     is_short = status.in_flight and len(health.running) < rollout.service.desired_tasks
     if not (starts and is_short) or health.has_failing_slot:
-        return False
+        return 0.0
     # A task that fails or is late may have a revoked value, and then only a new one helps.
-    due = task_start_deadline(rollout, max(starts))
-    rollout.wake.append(due)
-    return rollout.context.now < due
+    return task_start_deadline(rollout, max(starts))
 
 
-def _has_spec_yet_to_run(rollout: ServiceRollout) -> bool:
-    """Return whether old tasks run, and no new one has stayed up for ``monitor``.
+def _depends_on_old_tasks(rollout: Assessment) -> bool:
+    """Return whether tasks from before the open rollout run, and nothing else makes it fail."""
+    wanted = rollout.observed.watch.wanted
+    has_old_task = any(not wanted <= task.secret_ids for task in rollout.health.running)
+    return has_old_task and not (
+        rollout.status.only_rolls_back or _may_fail_regardless_of_rollout(rollout)
+    )
 
-    The hold makes a service fall back to its rollback if its version has failed, or is abandoned.
-    """
-    status, watch = rollout.status, rollout.observed.watch
-    has_old_task = any(not watch.wanted <= task.secret_ids for task in rollout.health.running)
-    if status.only_rolls_back or not has_old_task or _may_fail_regardless_of_rollout(rollout):
-        return False
-    if rollout.verdict_pending or any(
+
+def _falls_back_to_rollback(rollout: ServiceRollout) -> bool:
+    """Return whether the version in flight has failed, so that a hold leads to its rollback."""
+    return rollout.verdict_pending or any(
         rollback_if_newer_version_is_held(b, rollout.context.swarm) for b in rollout.ready
-    ):
-        return True
-    # A health check may take minutes to fail, and a corrected value must not wait for that.
-    rollout.abandons_update = not watch.up_since and watch.idle >= MAX_WAIT_FOR_FIRST_TASK
-    has_run_at = min(watch.up_since.values(), default=inf) + rollout.service.monitor
-    if has_run_at < inf:
-        rollout.wake.append(has_run_at)
-    return status.in_flight and rollout.context.now < has_run_at
+    )
+
+
+def _must_abandon_update(rollout: ServiceRollout) -> bool:
+    """Return whether no task has come up on the update in flight, and a newer version waits.
+
+    A health check may take minutes to fail, and a corrected value must not wait for that.
+    """
+    watch = rollout.observed.watch
+    return (
+        not watch.up_since
+        and watch.idle >= MAX_WAIT_FOR_FIRST_TASK
+        and rollout.context.now >= _latest_update_visible_at(rollout)
+        and _replaces_version_on_working_service(rollout)
+        and _depends_on_old_tasks(rollout)
+        and not _falls_back_to_rollback(rollout)
+    )
 
 
 def _hold_to_try_one_candidate_at_a_time(rollout: ServiceRollout) -> Iterator[Hold]:
@@ -219,7 +275,7 @@ def _hold_to_try_one_candidate_at_a_time(rollout: ServiceRollout) -> Iterator[Ho
         message = f"waits until {causes} is replaced"
         yield from _hold_changes_of_other_secrets(cures, rollout, message)
     elif _has_unproven_update(rollout) and not _replaces_open_version(rollout):
-        yield from _hold_until_open_rollout_has_finished(rollout)
+        yield from _hold_until_open_rollout_has_finished(rollout, _update_stalls_at(rollout))
 
 
 def _needs_all_new_versions(rollout: ServiceRollout) -> bool:
@@ -241,7 +297,7 @@ def _hold_changes_of_other_secrets(
             yield binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True)
 
 
-def _may_fail_regardless_of_rollout(rollout: ServiceRollout) -> bool:
+def _may_fail_regardless_of_rollout(rollout: Assessment) -> bool:
     """Return whether something other than the open rollout may be why the service fails.
 
     That is so if somebody's deploy of a new image or settings has failed. It is also so if the
@@ -254,7 +310,7 @@ def _may_fail_regardless_of_rollout(rollout: ServiceRollout) -> bool:
     return status.lacks_tasks and any(change.record.unhealthy for change in status.changes)
 
 
-def _replaces_possible_cause_of_failure(rollout: ServiceRollout, binding: Binding) -> bool:
+def _replaces_possible_cause_of_failure(rollout: Assessment, binding: Binding) -> bool:
     """Return whether a change replaces a version that may be keeping the service down."""
     record = binding.current.open_rollout_record(binding.service.id) if binding.current else None
     if record is None:
@@ -282,34 +338,32 @@ def _has_unproven_update(rollout: ServiceRollout) -> bool:
     needs_proof = (is_try or is_on_alias) and not is_proved
     has_baked = rollout.baked or (rollout.observed.is_past_short_bake and not needs_proof)
     baking = status.baked_at is not None and not has_baked
-    is_moving = status.in_flight and (is_try or not _has_update_stalled_after_first_task(rollout))
+    is_moving = status.in_flight and (is_try or rollout.context.now < _update_stalls_at(rollout))
     return is_moving or baking or rollout.verdict_pending
 
 
-def _is_trying_suspect(rollout: ServiceRollout) -> bool:
+def _is_trying_suspect(rollout: Assessment) -> bool:
     marks = (c.version.quarantines.get(rollout.service.id) for c in rollout.status.changes)
     return any(mark and mark.tried for mark in marks)
 
 
-def _has_update_stalled_after_first_task(rollout: ServiceRollout) -> bool:
-    """Return whether a `start-first` update has brought one task up, and the next one is late.
+def _update_stalls_at(rollout: Assessment) -> float:
+    """Return when the next task is late, if a `start-first` update has brought one up; else inf.
 
     Its spec has run, so another secret's value may have been revoked since. That secret's new
     version then need not wait minutes for the health check, and its update stops no task.
     """
     starts = [task.created for task in rollout.observed.tasks if task.is_starting]
     if rollout.service.stops_first or not (starts and rollout.observed.watch.up_since):
-        return False
-    due = task_start_deadline(rollout, min(starts))
-    rollout.wake.append(due)
-    return rollout.context.now >= due
+        return inf
+    return task_start_deadline(rollout, min(starts))
 
 
 def _replaces_open_version(rollout: ServiceRollout) -> bool:
     return not rollout.ready_names.isdisjoint(change.secret for change in rollout.status.changes)
 
 
-def _hold_until_open_rollout_has_finished(rollout: ServiceRollout) -> Iterator[Hold]:
+def _hold_until_open_rollout_has_finished(rollout: ServiceRollout, until: float) -> Iterator[Hold]:
     """Hold all pending changes, unless one is too urgent, as that of an expiring credential is.
 
     Its update restarts the tasks and spoils the proof anyway, so the other changes join it.
@@ -318,12 +372,13 @@ def _hold_until_open_rollout_has_finished(rollout: ServiceRollout) -> Iterator[H
     message = f"the rollout of {versions} to {rollout.service.name} is not finished"
     urgent = [binding for binding in rollout.ready if is_exempt_from(Gate.BAKE, binding)]
     if not urgent:
+        ends_at = until if rollout.context.now < until < inf else None
         yield from (
-            b.make_hold(Reason.WAITING_FOR_TURN, message, waits=True) for b in rollout.ready
+            b.make_hold(Reason.WAITING_FOR_TURN, message, waits=True, until=ends_at)
+            for b in rollout.ready
         )
     elif not _replaces_open_version(rollout):
-        for binding in urgent:
-            rollout.add_notice_if_expiry_overrides_hold(binding, message)
+        yield from (expiry_notice(binding, message) for binding in urgent if binding.is_expiring)
 
 
 def _hold_other_changes_to_try_urgent_suspect(rollout: ServiceRollout) -> Iterator[Hold]:
@@ -340,7 +395,7 @@ def _hold_other_changes_to_try_urgent_suspect(rollout: ServiceRollout) -> Iterat
             yield binding.make_hold(Reason.TRIED_ALONE, _OTHER_SECRET_FIRST_MESSAGE, waits=True)
 
 
-def _has_stayed_up_after_rollback(rollout: ServiceRollout) -> bool:
+def _has_stayed_up_after_rollback(rollout: Assessment) -> bool:
     """Return whether all tasks have stayed up since the bridge rolled the service back.
 
     That counts even if Swarm has paused the update that carries the rollback. Without any open
@@ -385,7 +440,7 @@ def _hold_to_try_suspects_one_at_a_time(rollout: ServiceRollout) -> Iterator[Hol
         yield binding.make_hold(Reason.TRIED_ALONE, _OTHER_SECRET_FIRST_MESSAGE, waits=True)
 
 
-def _must_try_suspects_together(rollout: ServiceRollout, suspects: Sequence[Binding]) -> bool:
+def _must_try_suspects_together(rollout: Assessment, suspects: Sequence[Binding]) -> bool:
     """Return whether the service must get several suspect versions in one update.
 
     That is so if each of them replaces a version that may be bad too. Say that `db_v2` and `tls_v2`
@@ -522,25 +577,8 @@ def _hold_for_approval(peers: Peers, rollout: ServiceRollout) -> Iterator[Hold]:
     for binding in rollout.ready:
         if not exceeds_max_services(peers, binding, rollout.context):
             continue
-        if is_exempt_from(Gate.APPROVAL, binding):
-            rollout.add_notice_if_expiry_overrides_hold(binding, setting)
-        else:
+        if not is_exempt_from(Gate.APPROVAL, binding):
             message = f"{peers.unapproved_count} services would be rolled, and {setting}"
             yield binding.make_hold(Reason.NEEDS_APPROVAL, message)
-
-
-def _admission_rules(peers: Peers) -> Sequence[Callable[[ServiceRollout], Iterable[Hold]]]:
-    """Return the rules, in the order in which they apply."""
-    return (
-        partial(
-            _hold_for_approval, peers
-        ),  # first, or others would wait for the turn of a change that it then holds
-        recovery.hold_retries_not_yet_due,
-        _hold_until_spec_has_run,
-        _hold_to_try_one_candidate_at_a_time,
-        _hold_other_changes_to_try_urgent_suspect,
-        _hold_to_try_suspects_one_at_a_time,
-        _hold_if_rollback_credential_may_be_lost,
-        partial(_hold_if_another_change_is_about_to_join, peers),
-        _hold_to_batch_further_changes,
-    )
+        elif binding.is_expiring:
+            yield expiry_notice(binding, setting)

@@ -7,16 +7,16 @@ the next deploy.
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.records import (
     record_that_deploys_replace_starting_tasks,
     was_rollout_of_wanted_version_undone,
 )
+from bridge.decide.rollout.outlook import is_advancing, obstacle_of
 from bridge.decide.rollout.service import (
-    RolloutOutlook,
     ServiceRollout,
-    outlook_of,
 )
 from bridge.decide.rollout.situations.harmful_restart import is_restart_held
 from bridge.decide.rollout.units import without_turns_within_units
@@ -33,7 +33,7 @@ from bridge.model.stored.marks import QuarantineCause
 
 def coordinate_alias_switch(
     name: str, aliases: AliasState, users: Sequence[ServiceRollout]
-) -> None:
+) -> list[ServiceRollout]:
     """Move all services off a secret's alias in one cycle, so that the alias can be switched.
 
     An alias cannot be switched while a service's spec names it. This function acts only once a
@@ -43,6 +43,9 @@ def coordinate_alias_switch(
     Args:
         name: The secret's name.
         users: The services that use the secret.
+
+    Returns:
+        The services whose next update this changes.
     """
     on_alias = [rollout for rollout in users if rollout.bindings[name].on_alias]
     back_on_alias = [
@@ -51,18 +54,15 @@ def coordinate_alias_switch(
         if was_rollout_of_wanted_version_undone(rollout.bindings[name])
     ]
     if not back_on_alias:
-        return
+        return []
     # A skipped service may name only an alias whose bytes stay the same, and can keep that one.
     ids = {s.id for s in services_using_aliases(aliases.outdated, on_alias[0].context.swarm)}
     on_outdated_alias = [rollout for rollout in on_alias if rollout.service.id in ids]
     if _can_switch_alias(name, aliases, on_outdated_alias):
-        for rollout in on_outdated_alias:
-            _prioritise_leaving_alias(rollout, name)
-        return
+        return [_prioritise_leaving_alias(rollout, name) for rollout in on_outdated_alias]
     waiting = _services_awaiting_alias_switch(name, aliases, back_on_alias, users)
     others = [rollout for rollout in users if rollout not in waiting]
-    for rollout in waiting:
-        _keep_service_on_alias(rollout, name, others)
+    return [_keep_service_on_alias(rollout, name, others) for rollout in waiting]
 
 
 def _services_awaiting_alias_switch(
@@ -101,9 +101,9 @@ def _does_service_delay_alias_switch(
         return False
     if binding.wanted == aliases.due and not binding.on_alias:
         return False  # the switch needs neither its proof nor its update
-    cannot_start = any(
-        each.reason.family == ReasonFamily.BLOCKED for each in rollout.findings[name]
-    )
+    reasons = [hold.reason for hold in rollout.change_holds if hold.secret == name]
+    reasons += (obstacle.reason for obstacle in rollout.obstacles_to(name))
+    cannot_start = any(reason.family == ReasonFamily.BLOCKED for reason in reasons)
     if cannot_start or is_restart_held(rollout, binding):
         return True
     return rollout.context.swarm.why_unschedulable(rollout.service) is not None
@@ -122,20 +122,19 @@ def _can_switch_alias(name: str, aliases: AliasState, on_alias: Sequence[Service
     return all(name in r.ready_names and r.bindings[name].wanted == aliases.due for r in on_alias)
 
 
-def _prioritise_leaving_alias(rollout: ServiceRollout, name: str) -> None:
+def _prioritise_leaving_alias(rollout: ServiceRollout, name: str) -> ServiceRollout:
     """Exempt the update that takes a service off the alias from ``max_in_flight``.
 
     Also hold the service's changes to other secrets, so that they do not join that update. A change
     may still join if it leaves its own alias for a good version, or mends a broken spec.
     """
-    rollout.frees_alias = True
     message = f"waits until the alias of {name} is switched"
     # Another secret may join if it also leaves its alias, for a good version. That saves a restart,
     # and a wait for this update's bake.
     others = (b for b in rollout.ready if b.name != name and (b.candidate or not b.on_alias))
     held = (other for other in others if not is_exempt_from(Gate.SOLO_UPDATE, other))
     holds = (other.make_hold(Reason.WAITING_FOR_TURN, message, waits=True) for other in held)
-    rollout.defer_changes(without_turns_within_units(rollout, holds))
+    return replace(rollout.holding(without_turns_within_units(rollout, holds)), frees_alias=True)
 
 
 def _may_stay_on_alias(rollout: ServiceRollout, name: str, aliases: AliasState) -> bool:
@@ -177,37 +176,34 @@ def _time_when_no_more_deploys_are_expected(rollout: ServiceRollout) -> float:
 
 def _keep_service_on_alias(
     rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]
-) -> None:
+) -> ServiceRollout:
     binding = rollout.bindings[name]
     if binding.wanted and _do_deploys_keep_tasks_from_starting(rollout, name):
-        record_that_deploys_replace_starting_tasks(rollout, binding.wanted)
+        rollout = rollout.concluding(
+            record_that_deploys_replace_starting_tasks(rollout, binding.wanted)
+        )
         holds = (hold for other in others for hold in other.holds if hold.secret == name)
         if any(hold.reason == Reason.WAITING_FOR_WAVE for hold in holds):
             until = _time_when_no_more_deploys_are_expected(rollout)
             message = "deploys replace its new tasks before they are up, so it stays on the alias"
-            rollout.defer_changes(
+            return rollout.holding(
                 [binding.make_hold(Reason.ALIAS_OUTDATED, message, until=until, steps=STOP_DEPLOYS)]
             )
-            return
     stuck = _services_blocking_alias_switch(rollout, name, others)
     message = "a deploy sent it back to the alias; it leaves that together with all others"
     if stuck:
         message += f", which waits for {', '.join(stuck)}"
     reason = Reason.ALIAS_OUTDATED if stuck else Reason.ALIAS_SWITCHING
-    rollout.defer_changes([binding.make_hold(reason, message, waits=not stuck)])
+    return rollout.holding([binding.make_hold(reason, message, waits=not stuck)])
 
 
 def _services_blocking_alias_switch(
     rollout: ServiceRollout, name: str, others: Sequence[ServiceRollout]
 ) -> list[str]:
     """Return the names of the services that block the alias switch until an operator acts."""
-    outlooks = {other.service.name: outlook_of(other, name) for other in others}
-    stuck = [service for service, outlook in outlooks.items() if outlook == RolloutOutlook.STUCK]
-    if stuck:
+    if stuck := [other.service.name for other in others if obstacle_of(other, name)]:
         return sorted(stuck)
-    if RolloutOutlook.ADVANCING in outlooks.values() or any(
-        name in other.ready_names for other in others
-    ):
+    if any(is_advancing(other, name) for other in others):
         return []
     binding = rollout.bindings[name]
     if binding.wanted is None or binding.wanted.is_rollout_complete:

@@ -15,8 +15,12 @@ from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.judging.records import (
     hash_of_task_start_conditions,
     is_retry_after_failed_task_start,
+    latest_blocked_rollout,
 )
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import (
+    Assessment,
+    expiry_notice,
+)
 from bridge.decide.rollout.situations.availability import time_last_up_before_update
 from bridge.decide.rollout.situations.failed_release import (
     failed_release_of,
@@ -30,6 +34,7 @@ from bridge.decide.rollout.situations.jobs import hold_to_avoid_rerunning_job
 from bridge.decide.rollout.situations.placement import (
     hold_if_no_node_takes_task,
 )
+from bridge.decide.rollout.situations.undone import is_cut_short_by_deploy
 from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.decide.services.trials import do_deploys_keep_tasks_from_starting
 from bridge.decide.versions.approvals import has_passed_limits, is_approved_outside_windows
@@ -80,7 +85,7 @@ class Peers:
         unapproved_count: How many services wait for rollouts that count towards ``max_services``.
     """
 
-    rollouts_by_id: Mapping[str, ServiceRollout]
+    rollouts_by_id: Mapping[str, Assessment]
     secrets_with_request: frozenset[str]
     newly_failed_on: Mapping[str, str]
     awaiting_verdict_on: Mapping[str, str]
@@ -107,19 +112,19 @@ def counts_towards_max_services(binding: Binding, context: Context) -> bool:
     return version is not None and not has_passed_limits(version, context.swarm)
 
 
-def _hold_if_change_is_impossible(_: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_if_change_is_impossible(_: Assessment, binding: Binding) -> Hold | None:
     """Hold a change that cannot be made, for example because its version is withheld."""
     return binding.hold
 
 
-def _hold_if_state_config_is_missing(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_if_state_config_is_missing(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a change while the state config is missing, since a pause may have been lost with it."""
     if not rollout.context.is_state_config_lost or _overrides_pause(binding, None):
         return None
     return binding.make_hold(Reason.STATE_LOST, STATE_LOST_MESSAGE)
 
 
-def _hold_if_version_unreadable(_: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_if_version_unreadable(_: Assessment, binding: Binding) -> Hold | None:
     """Hold a change while the bridge cannot parse one of the secret's Docker secrets.
 
     That Docker secret may be the newest version.
@@ -130,7 +135,7 @@ def _hold_if_version_unreadable(_: ServiceRollout, binding: Binding) -> Hold | N
     return None
 
 
-def _hold_if_paused(peers: Peers, rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_if_paused(peers: Peers, rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a change while its secret is paused, or an operator's request for it is carried out."""
     if binding.name in peers.secrets_with_request:
         return binding.make_hold(Reason.WISHED, COMMAND_FIRST_MESSAGE, waits=True)
@@ -161,7 +166,7 @@ def _overrides_pause(binding: Binding, pause: Pause | None) -> bool:
     return parse_seconds(request.at) >= parse_seconds(pause.at, inf)
 
 
-def _hold_if_lease_unconfirmed(_: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_if_lease_unconfirmed(_: Assessment, binding: Binding) -> Hold | None:
     """Hold the change to a new credential until that credential is known to be valid."""
     hold = binding.target.unproven.get(binding.wanted.id) if binding.wanted else None
     if hold is None or binding.is_rollback:
@@ -171,7 +176,7 @@ def _hold_if_lease_unconfirmed(_: ServiceRollout, binding: Binding) -> Hold | No
     return replace(hold, service=binding.service.name)
 
 
-def _hold_if_other_update_runs(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_if_other_update_runs(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a change until somebody else's update, or Swarm's rollback, has finished.
 
     If two updates overlapped, the bridge could not tell which of them had caused a failure.
@@ -181,7 +186,7 @@ def _hold_if_other_update_runs(rollout: ServiceRollout, binding: Binding) -> Hol
         return None  # a paused update is left to ``hold_during_failed_release``
     if rollout.context.swarm.has_no_node_for(service):
         return None  # that update waits for a node, and may never finish
-    if rollout.cut_short and binding.on_alias:
+    if binding.on_alias and is_cut_short_by_deploy(rollout):
         return None  # the deploy's update only undoes the bridge's
     overdue = rollout.context.now >= rollout.update_overdue_at
     by_swarm = is_rolled_back_by_swarm(service)
@@ -190,10 +195,8 @@ def _hold_if_other_update_runs(rollout: ServiceRollout, binding: Binding) -> Hol
     if not by_swarm and rollout.is_latest_update_by_bridge:
         return None
     if overdue and is_exempt_from(Gate.STUCK_UPDATE, binding):
-        rollout.add_notice_if_expiry_overrides_hold(
-            binding, "somebody else's update of it has not finished"
-        )
-        return None
+        despite = "somebody else's update of it has not finished"
+        return expiry_notice(binding, despite) if binding.is_expiring else None
 
     activity = "Swarm's rollback" if by_swarm else "somebody else's update"
     message = f"waiting for {activity} of {service.name}"
@@ -205,7 +208,7 @@ def _hold_if_other_update_runs(rollout: ServiceRollout, binding: Binding) -> Hol
 
 
 def _hold_if_version_failed_on_other_service(
-    peers: Peers, rollout: ServiceRollout, binding: Binding
+    peers: Peers, rollout: Assessment, binding: Binding
 ) -> Hold | None:
     """Hold a candidate that has failed on another service."""
     version = binding.candidate
@@ -245,7 +248,7 @@ def _describe_failure_on_other_service(
 
 
 def _hold_until_verdict_on_other_service(
-    peers: Peers, _: ServiceRollout, binding: Binding
+    peers: Peers, _: Assessment, binding: Binding
 ) -> Hold | None:
     version = binding.candidate
     if version is None or version.id not in peers.awaiting_verdict_on:
@@ -256,7 +259,7 @@ def _hold_until_verdict_on_other_service(
 
 
 def _hold_if_version_is_suspect_on_other_service(
-    peers: Peers, rollout: ServiceRollout, binding: Binding
+    peers: Peers, rollout: Assessment, binding: Binding
 ) -> Hold | None:
     """Hold the change to a version that is a suspect in another service's failure.
 
@@ -279,9 +282,7 @@ def _hold_if_version_is_suspect_on_other_service(
     return None
 
 
-def _hold_if_other_service_down(
-    peers: Peers, rollout: ServiceRollout, binding: Binding
-) -> Hold | None:
+def _hold_if_other_service_down(peers: Peers, rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a healthy service's change to a candidate while another service cannot come up on it."""
     version, health = binding.candidate, rollout.health
     if version is None or is_exempt_from(Gate.DOWN_ELSEWHERE, binding):
@@ -295,14 +296,17 @@ def _hold_if_other_service_down(
         version.is_rolling_to(binding.service.id)
         or (binding.service.id, version.id) in rollout.context.memory.trials
     )
-    for other in _services_that_may_delay_version(peers, rollout, version):
+    others, until = _services_that_may_delay_version(peers, version)
+    if until is not None and rollout.context.now >= until:
+        return None
+    for other in others:
         name = other.service.name
         if recovery.fails_on_new_and_previous_version(version, other):
             message = (
                 f"waits until {name} is up again: it fails with and without {version.docker_name},"
                 " so new tasks may not start here either"
             )
-            return binding.make_hold(Reason.TRIED_ALONE, message)
+            return binding.make_hold(Reason.TRIED_ALONE, message, until=until)
         # A task that never becomes healthy looks like a slow starter, until it has had its time.
         is_canary = do_deploys_keep_tasks_from_starting(other.service, version, other.context)
         if is_canary and not has_begun:
@@ -314,34 +318,30 @@ def _hold_if_other_service_down(
 
 
 def _services_that_may_delay_version(
-    peers: Peers, rollout: ServiceRollout, version: SecretVersion
-) -> list[ServiceRollout]:
-    """Return the services that may keep this version from healthy services by not coming up.
+    peers: Peers, version: SecretVersion
+) -> tuple[list[Assessment], float | None]:
+    """Return the services that may keep this version from healthy ones, and until when.
 
     While the version has baked nowhere, return every service that its labels mention. The caller
     checks which of them cannot come up on it.
 
     Once it has baked somewhere, return only the services that fail on both this version and their
-    former one. A single such service may be broken for a reason of its own, so it is returned for
-    at most ``MAX_WAIT_FOR_ONE_DOWN_SERVICE`` seconds after its update.
+    former one. A single such service may be broken for a reason of its own, so it counts for at
+    most ``MAX_WAIT_FOR_ONE_DOWN_SERVICE`` seconds after its update.
     """
     if version.baked_anywhere and not version.quarantined:
-        return []  # a healthy rollout need not look at each pair of its services
+        return [], None  # a healthy rollout need not look at each pair of its services
     others = list(filter(None, map(peers.rollouts_by_id.get, sorted(version.about))))
     if not version.baked_anywhere:
-        return others
+        return others, None
     down = [other for other in others if recovery.fails_on_new_and_previous_version(version, other)]
-    if len(down) == 1:
-        until = (
-            time_last_up_before_update(version, down[0].service.id) or 0.0
-        ) + MAX_WAIT_FOR_ONE_DOWN_SERVICE
-        if rollout.context.now >= until:
-            return []
-        rollout.wake.append(until)
-    return down
+    if len(down) != 1:
+        return down, None
+    up_at = time_last_up_before_update(version, down[0].service.id) or 0.0
+    return down, up_at + MAX_WAIT_FOR_ONE_DOWN_SERVICE
 
 
-def _can_try_suspect_alone(peers: Peers, rollout: ServiceRollout, suspect: SecretVersion) -> bool:
+def _can_try_suspect_alone(peers: Peers, rollout: Assessment, suspect: SecretVersion) -> bool:
     """Return whether the service is likely to get an update that changes only ``suspect``.
 
     It is not if the service is held, has already had that try, or is unhealthy with nothing under
@@ -367,7 +367,7 @@ def _can_try_suspect_alone(peers: Peers, rollout: ServiceRollout, suspect: Secre
     )
 
 
-def _can_send_rollback_now(peers: Peers, rollout: ServiceRollout) -> bool:
+def _can_send_rollback_now(peers: Peers, rollout: Assessment) -> bool:
     """Return whether the service is due for a rollback that can be sent now.
 
     A pause may hold the rollback. So may the backoff for an update that keeps being reverted.
@@ -378,7 +378,7 @@ def _can_send_rollback_now(peers: Peers, rollout: ServiceRollout) -> bool:
     )
 
 
-def _hold_if_window_closed(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_if_window_closed(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a change outside ``rollout.windows``, unless it is urgent or approved for any time.
 
     A change is urgent if the service would fail without it, as with a rollback.
@@ -392,15 +392,16 @@ def _hold_if_window_closed(rollout: ServiceRollout, binding: Binding) -> Hold | 
     return binding.make_hold(Reason.WINDOW_CLOSED, message, until=opening)
 
 
-def _hold_retry_after_failed_start(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_retry_after_failed_start(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold the retry of a rollout whose tasks could not start, until its backoff has passed.
 
     The retry needs a timer, because Swarm sends no event when the cause is gone, for example when
     an image registry is reachable again.
     """
-    if rollout.latest_block is None or not is_retry_after_failed_task_start(binding):
+    latest = latest_blocked_rollout(rollout)
+    if latest is None or not is_retry_after_failed_task_start(binding):
         return None
-    version, block = rollout.latest_block
+    version, block = latest
     service = binding.service
     if block.again:
         return None  # the retry has begun
@@ -431,7 +432,7 @@ def _hold_retry_after_failed_start(rollout: ServiceRollout, binding: Binding) ->
 
 
 def _would_add_second_pending_task_to_slot(
-    rollout: ServiceRollout, binding: Binding, block: BlockedRollout
+    rollout: Assessment, binding: Binding, block: BlockedRollout
 ) -> bool:
     """Return whether the update would add a task to a slot where one already waits for a node.
 
@@ -451,7 +452,7 @@ def _would_add_second_pending_task_to_slot(
     return not all(binding.wanted.id in task.secret_ids for task in running)
 
 
-def _hold_if_drifted(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_if_drifted(rollout: Assessment, binding: Binding) -> Hold | None:
     """With ``on_drift: hold``, leave a service on the version that somebody moved it to."""
     service, wanted = binding.service, binding.wanted
     if not rollout.context.rollout.holds_drift or is_exempt_from(Gate.DRIFT, binding):
@@ -464,7 +465,7 @@ def _hold_if_drifted(rollout: ServiceRollout, binding: Binding) -> Hold | None:
     return binding.make_hold(Reason.DRIFTED, message)
 
 
-def _hold_if_repeatedly_reverted(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_if_repeatedly_reverted(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold, with backoff, an update that another tool or Swarm reverts again and again."""
     service, swap = binding.service, binding.swap
     context, now = rollout.context, rollout.context.now
@@ -494,7 +495,7 @@ def _hold_if_repeatedly_reverted(rollout: ServiceRollout, binding: Binding) -> H
     return binding.make_hold(Reason.DRIFTED, message, until=until, steps=steps)
 
 
-def _when_credential_replacement_may_be_resent(rollout: ServiceRollout) -> float:
+def _when_credential_replacement_may_be_resent(rollout: Assessment) -> float:
     """Return when the update that replaces the service's invalid credentials may be sent again.
 
     Each replacement that was reverted has its own backoff. All replacements must go into one
@@ -533,7 +534,7 @@ def _when_reverted_update_may_be_resent(binding: Binding, context: Context) -> f
     return sent_times[-1] + backoff_delay(repeats, FIRST_RESEND_DELAY, longest)
 
 
-def admission_gates(peers: Peers) -> Sequence[Callable[[ServiceRollout, Binding], Hold | None]]:
+def admission_gates(peers: Peers) -> Sequence[Callable[[Assessment, Binding], Hold | None]]:
     """Return the gates, in the order in which they apply."""
     return (
         _hold_if_change_is_impossible,

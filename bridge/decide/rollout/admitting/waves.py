@@ -18,7 +18,8 @@ from typing import NamedTuple
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding, waves_for
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
-from bridge.decide.rollout.service import RolloutOutlook, ServiceRollout, outlook_of
+from bridge.decide.rollout.outlook import is_advancing, obstacle_of
+from bridge.decide.rollout.service import ServiceRollout, expiry_notice, group_by_secret
 from bridge.decide.rollout.situations.harmful_restart import is_restart_held
 from bridge.decide.rollout.situations.placement import has_no_node_to_try_version_on
 from bridge.decide.rollout.units import follows_waves_of_other_half
@@ -30,7 +31,6 @@ from bridge.decide.services.trials import (
 from bridge.model.configuration.desired import Waves, wave_index_of
 from bridge.model.cycle.actions import service_id_in_backoff_key
 from bridge.model.cycle.conditions import Hold
-from bridge.model.cycle.findings import top_ranked
 from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 
@@ -48,49 +48,40 @@ class _PendingWave(NamedTuple):
     why: str
 
 
-def hold_later_waves(
-    rollouts: Sequence[ServiceRollout],
-    users: Mapping[str, Sequence[ServiceRollout]],
-    context: Context,
-) -> None:
-    """Hold each service's changes until the earlier waves have baked on the new version.
-
-    ``users`` maps each secret's name to the services that use it.
-    """
-    _hold_jobs_until_servers_have_baked(rollouts, users)
+def hold_later_waves(rollouts: Sequence[ServiceRollout], context: Context) -> list[ServiceRollout]:
+    """Hold each service's changes until the earlier waves have baked on the new version."""
+    users = group_by_secret(rollouts)
+    trying: dict[str, str | None] = {}
+    rollouts = [r.holding(_hold_job_until_servers_have_baked(r, users, trying)) for r in rollouts]
     backoffs = context.memory.backoffs
     refused = {
         service_id_in_backoff_key(key) for key, backoff in backoffs.items() if not backoff.passes
     }
-    # Find each version's first pending wave before holding anything: a hold changes ``ready``,
-    # which that search reads.
-    pending_waves: dict[str, _PendingWave | None] = {}
-    for rollout in rollouts:
-        for _, version, waves in _changes_subject_to_waves(rollout):
-            if version.id not in pending_waves:
-                pending_waves[version.id] = _first_pending_wave(
-                    version, waves, users[version.secret], refused
-                )
-    for rollout in (rollout for rollout in rollouts if rollout.ready):
-        rollout.defer_changes(_hold_until_earlier_waves_have_baked(rollout, pending_waves))
+    due = {v.id: (v, waves) for r in rollouts for _, v, waves in _changes_subject_to_waves(r)}
+    pending_waves = {
+        version.id: _first_pending_wave(version, waves, users[version.secret], refused)
+        for version, waves in due.values()
+    }
+    return [r.holding(_hold_until_earlier_waves_have_baked(r, pending_waves)) for r in rollouts]
 
 
-def _hold_jobs_until_servers_have_baked(
-    rollouts: Sequence[ServiceRollout], users: Mapping[str, Sequence[ServiceRollout]]
-) -> None:
-    trying: dict[str, str | None] = {}
-    for job in (rollout for rollout in rollouts if rollout.service.is_job):
-        holds = []
-        for binding in job.ready:
-            version = binding.candidate
-            if version is None or version == binding.current or is_exempt_from(Gate.WAVE, binding):
-                continue
-            if version.id not in trying:
-                trying[version.id] = _name_of_server_trying_version(version, users[version.secret])
-            if server := trying[version.id]:
-                why = f"{version.docker_name} must first work on {server}"
-                holds.append(binding.make_hold(Reason.WAITING_FOR_WAVE, why, waits=True))
-        job.defer_changes(holds)
+def _hold_job_until_servers_have_baked(
+    job: ServiceRollout,
+    users: Mapping[str, Sequence[ServiceRollout]],
+    trying: dict[str, str | None],
+) -> Iterator[Hold]:
+    """Hold a job's candidates. ``trying`` caches each version's server, by the version's id."""
+    if not job.service.is_job:
+        return
+    for binding in job.ready:
+        version = binding.candidate
+        if version is None or version == binding.current or is_exempt_from(Gate.WAVE, binding):
+            continue
+        if version.id not in trying:
+            trying[version.id] = _name_of_server_trying_version(version, users[version.secret])
+        if server := trying[version.id]:
+            why = f"{version.docker_name} must first work on {server}"
+            yield binding.make_hold(Reason.WAITING_FOR_WAVE, why, waits=True)
 
 
 def _name_of_server_trying_version(
@@ -123,21 +114,21 @@ def _changes_subject_to_waves(
 def _hold_until_earlier_waves_have_baked(
     rollout: ServiceRollout, pending_waves: Mapping[str, _PendingWave | None]
 ) -> Iterator[Hold]:
-    comes_last = is_bridge_service(rollout.service, rollout.context)
     for binding, version, waves in _changes_subject_to_waves(rollout):
         pending_wave = pending_waves[version.id]
         if pending_wave is None:
             continue  # every wave has passed
+        comes_last = is_bridge_service(rollout.service, rollout.context)
         if not comes_last and wave_index_of(rollout.service.name, waves) <= pending_wave.wave:
             continue  # it is this service's turn
         if follows_waves_of_other_half(rollout, binding):
             continue
-        if is_exempt_from(Gate.WAVE, binding):
-            rollout.add_notice_if_expiry_overrides_hold(binding, pending_wave.why)
-        else:
+        if not is_exempt_from(Gate.WAVE, binding):
             yield binding.make_hold(
                 Reason.WAITING_FOR_WAVE, pending_wave.why, waits=pending_wave.waits
             )
+        elif binding.is_expiring:
+            yield expiry_notice(binding, pending_wave.why)
 
 
 def _first_pending_wave(
@@ -170,10 +161,8 @@ def _first_pending_wave(
     why = f"{version.docker_name} must first work on {example.service.name}"
     if len(pending) > 1:
         why += f" and {len(pending) - 1} more"
-    if stuck:
-        finding = top_ranked(example.findings[name])
-        cause = f"{finding.reason}: {finding.message}" if finding.message else finding.reason
-        why += f" ({cause})"
+    if stuck and (obstacle := obstacle_of(example, name)):
+        why += f" ({obstacle.reason}: {obstacle.message})"
     return _PendingWave(first, waits=not stuck, why=why)
 
 
@@ -200,4 +189,4 @@ def _is_service_done_trying_version(rollout: ServiceRollout, version: SecretVers
 
 
 def _is_rollout_advancing(rollout: ServiceRollout, name: str) -> bool:
-    return name in rollout.ready_names or outlook_of(rollout, name) == RolloutOutlook.ADVANCING
+    return name in rollout.ready_names or is_advancing(rollout, name)

@@ -15,19 +15,21 @@ from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.binding.rollback import References
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.recovery import highest_retry_count, is_retry_without_verdict
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.labels import drop_labels, put_label
+from bridge.decide.rollout.service import Assessment, ServiceRollout
 from bridge.decide.rollout.situations.availability import (
     label_saying_service_was_up,
 )
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.situations.jobs import replicas_before_scaling_to_zero
+from bridge.decide.rollout.situations.undone import is_cut_short_by_deploy
 from bridge.decide.services.trials import tasks_with_unexpected_exits
 from bridge.decide.services.unstarted import StartObstacle
 from bridge.decide.services.workers import longest_run_seconds, usual_run_seconds
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Reason
 from bridge.model.stored.marks import (
     BlockedRollout,
     Quarantine,
@@ -71,10 +73,11 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
         if failed_release_of(rollout):
             record = replace(record, unhealthy=True)  # even if all tasks are up just now
         put = {ROLL + service.id: record.write(), **label_saying_service_was_up(rollout, binding)}
-        if rollout.latest_block and is_retry_after_failed_task_start(binding):
+        if (latest := latest_blocked_rollout(rollout)) and is_retry_after_failed_task_start(
+            binding
+        ):
             # This update is the retry. The mark keeps the count of tries, so the backoff grows.
-            _, mark = rollout.latest_block
-            retry = replace(mark, at=at, fingerprint="", is_rollback=False, again=True)
+            retry = replace(latest[1], at=at, fingerprint="", is_rollback=False, again=True)
             put[BLOCKED + service.id] = retry.write()
         if binding.alone:
             why = "its failure may have had another cause, so it is tried alone"
@@ -93,7 +96,7 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
 
 
 def _retry_counts_including_this_update(
-    rollout: ServiceRollout, binding: Binding, version: SecretVersion
+    rollout: Assessment, binding: Binding, version: SecretVersion
 ) -> RetriesWithoutVerdict | None:
     """Return the service's retry counts for a version whose failure led to no verdict.
 
@@ -128,7 +131,7 @@ def is_retry_after_failed_task_start(binding: Binding) -> bool:
 
 
 def _rollout_record_if_unproven(
-    rollout: ServiceRollout, version: SecretVersion | None
+    rollout: Assessment, version: SecretVersion | None
 ) -> RollRecord | None:
     """Return the rollout record of a version that the service has yet to prove; otherwise None.
 
@@ -144,7 +147,7 @@ def _rollout_record_if_unproven(
 
 
 def _new_rollout_record(
-    rollout: ServiceRollout, binding: Binding, version: SecretVersion, run: float
+    rollout: Assessment, binding: Binding, version: SecretVersion, run: float
 ) -> RollRecord:
     """Return the rollout record for the service's next update.
 
@@ -202,7 +205,7 @@ def _baseline_to_keep(record: RollRecord, version: SecretVersion) -> References 
 
 
 def _is_already_failing_before_update(
-    rollout: ServiceRollout, binding: Binding, version: SecretVersion
+    rollout: Assessment, binding: Binding, version: SecretVersion
 ) -> bool:
     """Return whether the service is already failing before its update.
 
@@ -210,7 +213,11 @@ def _is_already_failing_before_update(
     """
     service, health, context = rollout.service, rollout.health, rollout.context
     interrupted = version.open_rollout_record(service.id)
-    if interrupted and interrupted.unhealthy and (rollout.cut_short or health.is_down):
+    if (
+        interrupted
+        and interrupted.unhealthy
+        and (is_cut_short_by_deploy(rollout) or health.is_down)
+    ):
         return True  # a deploy, or Swarm's rollback, has only brought back what failed before
     # Somebody else's update excuses missing tasks, but not a failure that has left none.
     is_down = health.is_down and not rollout.status.changes
@@ -259,14 +266,11 @@ def was_rollout_of_wanted_version_undone(binding: Binding) -> bool:
     return all(parse_seconds(record.at) >= parse_seconds(at) for at in causes)
 
 
-def reopen_rollout_record(rollout: ServiceRollout, change: SecretChange) -> SecretChange:
-    """Reopen the rollout record of a service that was updated at 0 replicas, and now has tasks.
-
-    Return the change with its new record.
-    """
-    service, version = rollout.service, change.version
+def reopened(rollout: Assessment, version: SecretVersion, record: RollRecord) -> SecretChange:
+    """Reopen the rollout of a service that was updated at 0 replicas, and now has tasks."""
+    service = rollout.service
     record = replace(
-        change.record,
+        record,
         at=timestamp(rollout.context.now),
         done="",
         unhealthy=False,
@@ -274,14 +278,17 @@ def reopen_rollout_record(rollout: ServiceRollout, change: SecretChange) -> Secr
         template_hash=service.template_hash,
         started=service.update_started,
     )
-    why = f"{service.name} has tasks again, which are the first ones on it"
-    put = {ROLL + service.id: record.write()}
-    rollout.notes.append(Annotate.for_version(version, reason=Reason.NEW_VERSION, why=why, put=put))
-    rollout.report(version.secret, State.ROLLING, Reason.ROLLING, why)
     return SecretChange(version, record)
 
 
-def close_rollout_record(rollout: ServiceRollout, change: SecretChange) -> None:
+def write_rollout_record(
+    service: Service, change: SecretChange, why: str, reason: Reason = Reason.SUPERSEDED
+) -> Annotate:
+    """Return the action that stores a change's record on its version."""
+    return put_label(change.version, ROLL + service.id, change.record.write(), why, reason)
+
+
+def close_rollout_record(rollout: Assessment, change: SecretChange) -> Annotate:
     """Mark a rollout as done, and drop the labels that say the service failed on that version.
 
     For a job or a service at 0 replicas, the record also says that no task has tried the version.
@@ -298,33 +305,28 @@ def close_rollout_record(rollout: ServiceRollout, change: SecretChange) -> None:
     if mark and mark.by != QuarantineCause.OPERATOR:  # only an operator lifts an operator's
         obsolete.add(quarantine_label_name(service.id))
     drop = frozenset(obsolete & rollout.context.swarm.secret_by_id[version.id].labels.keys())
-    rollout.notes.append(
-        Annotate.for_version(version, reason=Reason.CONVERGED, why=why, put=put, drop=drop)
-    )
+    return Annotate.for_version(version, reason=Reason.CONVERGED, why=why, put=put, drop=drop)
 
 
-def forget_counts_of_jobs_scaled_up(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
-    """Yield label writes that drop the recorded count of each job that has a count again.
+def forget_count_of_job_scaled_up(rollout: ServiceRollout) -> Iterator[Annotate]:
+    """Yield label writes that drop the recorded count of a job that has a count again.
 
     Otherwise a ``--force`` would also start a job that an operator has scaled to 0 since.
     """
-    for rollout in rollouts:
-        job = rollout.service
-        if job.always_restarts or not job.desired_tasks:
-            continue
-        if job.is_inconsistent or rollout.ready or rollout.notes:
-            continue  # another write of this cycle may concern the same label
-        for binding in rollout.bindings.values():
-            for version in binding.target.all_versions:
-                record = version.records.get(job.id)
-                # At the record's own index, the update that scales the job to 0 is yet to come.
-                if record and record.scaled_from and record.index < job.index:
-                    put = {ROLL + job.id: replace(record, scaled_from=0).write()}
-                    why = f"{job.name} has a count again"
-                    yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+    job = rollout.service
+    if job.always_restarts or not job.desired_tasks:
+        return
+    if job.is_inconsistent or rollout.ready or rollout.notes:
+        return  # another write of this cycle may concern the same label
+    for version in rollout.all_versions:
+        record = version.records.get(job.id)
+        # At the record's own index, the update that scales the job to 0 is yet to come.
+        if record and record.scaled_from and record.index < job.index:
+            change = SecretChange(version, replace(record, scaled_from=0))
+            yield write_rollout_record(job, change, f"{job.name} has a count again")
 
 
-def record_skipped_rollouts(rollout: ServiceRollout) -> None:
+def record_skipped_rollouts(rollout: Assessment) -> Iterator[Annotate]:
     """Mark a rollout as done without updating the service, if it already has the same value."""
     service = rollout.service
     for version in rollout.versions:
@@ -334,15 +336,12 @@ def record_skipped_rollouts(rollout: ServiceRollout) -> None:
             at = timestamp(rollout.context.now)
             record = RollRecord(before=(), index=service.index, at=at, done=at, skipped=True)
             why = f"{service.name} has this content already, and keeps its tasks"
-            put = {ROLL + service.id: record.write()}
-            rollout.notes.append(
-                Annotate.for_version(version, reason=Reason.CONVERGED, why=why, put=put)
-            )
+            yield put_label(version, ROLL + service.id, record.write(), why, Reason.CONVERGED)
 
 
 def record_that_deploys_replace_starting_tasks(
-    rollout: ServiceRollout, version: SecretVersion
-) -> None:
+    rollout: Assessment, version: SecretVersion
+) -> Iterator[Annotate]:
     """Note in the rollout record that deploys keep replacing the new tasks before they are up.
 
     Only the leading bridge watches the tasks for long enough to see that. The note lets the
@@ -350,23 +349,20 @@ def record_that_deploys_replace_starting_tasks(
     """
     record = version.open_rollout_record(rollout.service.id)
     if record and not record.starts_in_vain:
-        put = {ROLL + rollout.service.id: replace(record, starts_in_vain=True).write()}
+        change = SecretChange(version, replace(record, starts_in_vain=True))
         why = f"deploys replace the tasks of {rollout.service.name} before they are up on it"
-        rollout.notes.append(
-            Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
-        )
+        yield write_rollout_record(rollout.service, change, why)
 
 
 def drop_rollout_record_to_retry(
-    rollout: ServiceRollout, version: SecretVersion, reason: Reason, why: str
-) -> None:
+    rollout: Assessment, version: SecretVersion, why: str, reason: Reason = Reason.SUPERSEDED
+) -> Annotate:
     """Drop the service's rollout record, so that the version is rolled out to it again."""
-    drop = frozenset({ROLL + rollout.service.id})
-    rollout.notes.append(Annotate.for_version(version, reason=reason, why=why, drop=drop))
+    return drop_labels(version, [ROLL + rollout.service.id], why, reason)
 
 
 def quarantine(
-    rollout: ServiceRollout,
+    rollout: Assessment,
     version: SecretVersion,
     by: QuarantineCause,
     why: str,
@@ -374,7 +370,7 @@ def quarantine(
     everywhere: bool = False,
     undecided: bool = False,
     late: bool = False,
-) -> None:
+) -> Annotate:
     """Quarantine a version for the service, or with ``everywhere`` for all services.
 
     Args:
@@ -401,14 +397,12 @@ def quarantine(
     drop: frozenset[str] = frozenset()
     if version.is_retried_despite(mark) and "" in version.failed_service_ids:
         drop = frozenset({quarantine_label_name()})  # `on_failure: all` applies to a verdict
-    rollout.notes.append(
-        Annotate.for_version(
-            version, reason=REASON_BY_QUARANTINE_CAUSE[by], why=why, put=put, drop=drop
-        )
+    return Annotate.for_version(
+        version, reason=REASON_BY_QUARANTINE_CAUSE[by], why=why, put=put, drop=drop
     )
 
 
-def _can_issue_replacement_credential(version: SecretVersion, rollout: ServiceRollout) -> bool:
+def _can_issue_replacement_credential(version: SecretVersion, rollout: Assessment) -> bool:
     """Return whether another credential can surely be issued if a service fails on this one."""
     if not version.leased:
         return False
@@ -421,8 +415,8 @@ def _can_issue_replacement_credential(version: SecretVersion, rollout: ServiceRo
 
 
 def make_quarantine_final(
-    rollout: ServiceRollout, version: SecretVersion, mark: Quarantine
-) -> None:
+    rollout: Assessment, version: SecretVersion, mark: Quarantine
+) -> Annotate:
     """Make a quarantine final, so that the version is not tried again automatically.
 
     It is not retried even if the service later fails on its former version too. ``mark`` is the
@@ -430,22 +424,18 @@ def make_quarantine_final(
     """
     service = rollout.service
     label = quarantine_label_name("" if version.is_quarantined_for_all else service.id)
-    put = {label: replace(mark, tries=None, is_final=True).write()}
     why = f"it stays set aside, since {service.name} has stayed up without it"
-    rollout.notes.append(Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put))
+    return put_label(version, label, replace(mark, tries=None, is_final=True).write(), why)
 
 
-def lift_quarantine(rollout: ServiceRollout, version: SecretVersion, why: str) -> None:
+def lift_quarantine(rollout: Assessment, version: SecretVersion, why: str) -> Annotate:
     """Drop the version's quarantine for this service, but keep any quarantine for all services."""
-    drop = frozenset({quarantine_label_name(rollout.service.id)})
-    rollout.notes.append(
-        Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
-    )
+    return drop_labels(version, [quarantine_label_name(rollout.service.id)], why)
 
 
 def label_that_tasks_cannot_start(
-    rollout: ServiceRollout, version: SecretVersion, cause: StartObstacle, *, is_rollback: bool
-) -> None:
+    rollout: Assessment, version: SecretVersion, cause: StartObstacle, *, is_rollback: bool
+) -> Iterator[Annotate]:
     """Label a version to say that the service's new tasks could not start.
 
     ``is_rollback`` says whether the service is to be rolled back.
@@ -471,12 +461,10 @@ def label_that_tasks_cannot_start(
     drop: frozenset[str] = frozenset()
     if version.id not in service.secret_ids:
         drop |= {ROLL + service.id}  # Swarm has rolled it back, and that must not be judged twice
-    rollout.notes.append(
-        Annotate.for_version(version, reason=cause.reason, why=why, put=put, drop=drop)
-    )
+    yield Annotate.for_version(version, reason=cause.reason, why=why, put=put, drop=drop)
 
 
-def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, BlockedRollout] | None:
+def latest_blocked_rollout(rollout: Assessment) -> tuple[SecretVersion, BlockedRollout] | None:
     """Return the service's latest rollout whose tasks could not start; None if there is none.
 
     The result is the version, and the content of its ``blocked`` label.
@@ -490,7 +478,7 @@ def latest_blocked_rollout(rollout: ServiceRollout) -> tuple[SecretVersion, Bloc
     return max(blocks, key=lambda pair: (pair[1].at, pair[1].again), default=None)
 
 
-def hash_of_task_start_conditions(rollout: ServiceRollout) -> str:
+def hash_of_task_start_conditions(rollout: Assessment) -> str:
     """Return a hash of the known conditions that affect whether the service's tasks can start.
 
     It covers the nodes, the service's spec, and its entries in the configuration. If the hash
@@ -528,7 +516,7 @@ def last_rollout_event_at(service: Service, versions: Iterable[SecretVersion]) -
 
 
 def drop_abandoned_rollout_records(
-    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
+    target: SecretTarget, rollouts: Sequence[Assessment], context: Context
 ) -> Iterator[Annotate]:
     """Drop the open rollout records that no service needs any more; they would never close."""
     if context.swarm.has_unparsed_objects:
@@ -544,11 +532,11 @@ def drop_abandoned_rollout_records(
                 abandoned.discard(rollout.service.id)
         if drop := frozenset(ROLL + service_id for service_id in abandoned):
             why = "the records of its abandoned rollouts are removed"
-            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
+            yield drop_labels(version, drop, why)
 
 
 def drop_records_of_failed_versions_never_run(
-    target: SecretTarget, rollouts: Sequence[ServiceRollout]
+    target: SecretTarget, rollouts: Sequence[Assessment]
 ) -> Iterator[Annotate]:
     """Drop a failed version's records for the services that have left it without running a task.
 
@@ -563,7 +551,7 @@ def drop_records_of_failed_versions_never_run(
             ROLL + id_ for id_ in left if version.is_unproved_for_lack_of_tasks(id_)
         ):
             why = "the services without tasks have left it"
-            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
+            yield drop_labels(version, drop, why)
 
 
 def _needs_rollout_record(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
@@ -582,7 +570,7 @@ def _needs_rollout_record(service: Service, version: SecretVersion, target: Secr
 
 
 def drop_obsolete_blocked_labels(
-    target: SecretTarget, rollouts: Sequence[ServiceRollout]
+    target: SecretTarget, rollouts: Sequence[Assessment]
 ) -> Iterator[Annotate]:
     """Drop the outdated ``blocked`` labels, which say that a service's tasks could not start.
 
@@ -599,7 +587,7 @@ def drop_obsolete_blocked_labels(
         obsolete = version.blocks.keys() - needed
         if drop := frozenset(BLOCKED + service_id for service_id in obsolete):
             why = "the records of its former blocked rollouts are removed"
-            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
+            yield drop_labels(version, drop, why)
 
 
 def _needs_blocked_label(service: Service, version: SecretVersion, target: SecretTarget) -> bool:

@@ -14,7 +14,7 @@ from math import inf
 
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import Assessment, ServiceRollout
 from bridge.decide.rollout.situations.availability import time_last_up_before_update
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.services.outage import MAX_TRIES_IN_OUTAGE
@@ -46,7 +46,7 @@ STEPS_WITHOUT_VERDICT: Steps = (
 )
 
 
-def steps_when_both_versions_fail(rollout: ServiceRollout, version: SecretVersion) -> Steps:
+def steps_when_both_versions_fail(rollout: Assessment, version: SecretVersion) -> Steps:
     """Return the advice for a service that fails both on the version and on the former one."""
     service, steps = rollout.service, STEPS_WITHOUT_VERDICT
     if release_steps := steps_if_deploy_may_have_broken_service(rollout, version):
@@ -65,9 +65,7 @@ def steps_when_both_versions_fail(rollout: ServiceRollout, version: SecretVersio
     return steps
 
 
-def steps_if_deploy_may_have_broken_service(
-    rollout: ServiceRollout, version: SecretVersion
-) -> Steps:
+def steps_if_deploy_may_have_broken_service(rollout: Assessment, version: SecretVersion) -> Steps:
     """Return the advice to deploy the former image and settings, if a deploy may be the cause.
 
     That is so if the service was already down before it got the version. Return no steps if it was
@@ -79,7 +77,7 @@ def steps_if_deploy_may_have_broken_service(
     return (Step("deploy the former release", when=when),)
 
 
-def steps_to_restart_if_swarm_gave_up(rollout: ServiceRollout) -> Steps:
+def steps_to_restart_if_swarm_gave_up(rollout: Assessment) -> Steps:
     """Return the advice to force a restart if Swarm has stopped restarting the service's tasks.
 
     Otherwise return no steps.
@@ -94,7 +92,7 @@ def steps_to_restart_if_swarm_gave_up(rollout: ServiceRollout) -> Steps:
     return inspect, logs, restart, replace(correct, then=False), *others
 
 
-def fails_on_new_and_previous_version(version: SecretVersion, rollout: ServiceRollout) -> bool:
+def fails_on_new_and_previous_version(version: SecretVersion, rollout: Assessment) -> bool:
     """Return whether a service now fails both on the version and on its former one.
 
     This applies only to a service that was up before it got the version.
@@ -126,41 +124,38 @@ def is_retry_without_verdict(binding: Binding) -> bool:
 
 def hold_retries_not_yet_due(rollout: ServiceRollout) -> Iterator[Hold]:
     """Hold the retry of each version that failed without a verdict, until that retry is due."""
+    now = rollout.context.now
     tries = [
         b
         for b in rollout.ready
         if is_retry_without_verdict(b) and not is_exempt_from(Gate.NEXT_TRY, b)
     ]
-    repairs = _retries_due_during_outage(
-        rollout, [binding for binding in tries if binding.may_end_outage]
-    )
+    repairs = [binding for binding in tries if binding.may_end_outage]
+    is_repair_due = _is_retry_due_during_outage(rollout, repairs)
     for binding in tries:
-        is_due = (
-            binding in repairs
-            if binding.may_end_outage
-            else _may_retry_on_healthy_service(rollout, binding)
-        )
-        if binding.wanted and not is_due:
+        until = _next_retry_expected_at(rollout, binding)
+        if binding.may_end_outage and is_repair_due:
+            if not rollout.health.is_between_attempts:
+                until = int(now) + 1  # no event announces the next failure
+            elif binding in _choose_retries_during_outage(rollout, repairs):
+                continue
+        elif not binding.may_end_outage and _may_retry_on_healthy_service(rollout, binding):
+            # With `start-first` the old tasks have stayed up all along, which shows nothing new.
+            until = _retry_backoff_ends_at(rollout, binding)
+            if now >= until:
+                continue
+        if binding.wanted:
             steps = steps_when_both_versions_fail(rollout, binding.wanted)
-            until = _next_retry_expected_at(rollout, binding)
             message = f"it has failed on both versions. {next_retry_message(rollout, binding)}"
             yield binding.make_hold(Reason.TRIED_ALONE, message, until=until, steps=steps)
 
 
-def _may_retry_on_healthy_service(rollout: ServiceRollout, binding: Binding) -> bool:
-    is_spent = binding.wanted is not None and has_used_up_retries_on_healthy_service(
-        binding.wanted, rollout
-    )
-    if is_spent or not rollout.has_stayed_up:
-        return False
-    # With `start-first` the old tasks have stayed up all along, which shows nothing new.
-    due_at = _retry_backoff_ends_at(rollout, binding)
-    if rollout.context.now < due_at:
-        rollout.wake.append(due_at)  # the hold has no such time for a worker, whose tasks are young
-    return rollout.context.now >= due_at
+def _may_retry_on_healthy_service(rollout: Assessment, binding: Binding) -> bool:
+    is_spent = binding.wanted and has_used_up_retries_on_healthy_service(binding.wanted, rollout)
+    return not is_spent and rollout.has_stayed_up
 
 
-def has_used_up_retries_on_healthy_service(version: SecretVersion, rollout: ServiceRollout) -> bool:
+def has_used_up_retries_on_healthy_service(version: SecretVersion, rollout: Assessment) -> bool:
     """Return whether a failed version has used up its retries on the service while that is up.
 
     There are ``MAX_TRIES_ON_HEALTHY_SERVICE`` of them. There are none if the former version failed
@@ -170,27 +165,23 @@ def has_used_up_retries_on_healthy_service(version: SecretVersion, rollout: Serv
     return tries is not None and (tries.is_late or tries.on_healthy >= MAX_TRIES_ON_HEALTHY_SERVICE)
 
 
-def _retries_due_during_outage(
-    rollout: ServiceRollout, repairs: Sequence[Binding]
+def _is_retry_due_during_outage(rollout: ServiceRollout, repairs: Sequence[Binding]) -> bool:
+    """Return whether a service that is down gets one of ``repairs`` when its next task fails."""
+    if not repairs or rollout.context.now < _retry_backoff_ends_at(rollout, repairs[0]):
+        return False
+    if not all(b.alone or _was_rollback_undone_since_last_retry(rollout, b) for b in rollout.ready):
+        return False  # a rollback, or a value that it has not had yet, comes first
+    return not rollout.is_in_progress or rollout.status.only_rolls_back
+
+
+def _choose_retries_during_outage(
+    rollout: Assessment, repairs: Sequence[Binding]
 ) -> Sequence[Binding]:
-    """Choose the failed versions to retry now on a service that is down; empty if none is due.
+    """Choose the failed versions to retry now on a service that is down.
 
     ``repairs`` are the retries to choose from. Say that there are two, A and B. The first update
     tries A and B together, the next A alone, the next B alone, and then the sequence repeats.
     """
-    now = rollout.context.now
-    if not repairs or now < _retry_backoff_ends_at(rollout, repairs[0]):
-        return ()
-    if any(
-        not (binding.alone or _was_rollback_undone_since_last_retry(rollout, binding))
-        for binding in rollout.ready
-    ):
-        return ()  # a rollback, or a value that it has not had yet, comes first
-    if rollout.is_in_progress and not rollout.status.only_rolls_back:
-        return ()
-    if not rollout.health.is_between_attempts:
-        rollout.wake.append(int(now) + 1)  # no event announces the next failure
-        return ()
     # Any of several may be bad, and any of their former values revoked: all, then each alone.
     choices = [repairs, *([binding] for binding in repairs)]
     count = highest_retry_count(rollout)
@@ -206,7 +197,7 @@ def _retries_due_during_outage(
     return choices[count % len(choices)]
 
 
-def _was_rollback_undone_since_last_retry(rollout: ServiceRollout, binding: Binding) -> bool:
+def _was_rollback_undone_since_last_retry(rollout: Assessment, binding: Binding) -> bool:
     """Return whether Swarm has undone a rollback that the bridge sent after the latest retry.
 
     The rollback is then due again. But it has already been attempted once, so the next retry need
@@ -218,7 +209,7 @@ def _was_rollback_undone_since_last_retry(rollout: ServiceRollout, binding: Bind
     return any(sent_at > _latest_retry_started_at(rollout) for sent_at in sent_times)
 
 
-def _retry_records_of_service(rollout: ServiceRollout) -> Iterator[RetriesWithoutVerdict]:
+def _retry_records_of_service(rollout: Assessment) -> Iterator[RetriesWithoutVerdict]:
     for binding in rollout.bindings.values():
         if (
             binding.alone
@@ -228,18 +219,18 @@ def _retry_records_of_service(rollout: ServiceRollout) -> Iterator[RetriesWithou
             yield tries
 
 
-def highest_retry_count(rollout: ServiceRollout) -> int:
+def highest_retry_count(rollout: Assessment) -> int:
     """Return the retry count of the service's most often retried version that has no verdict."""
     return max((tries.count for tries in _retry_records_of_service(rollout)), default=0)
 
 
-def _latest_retry_started_at(rollout: ServiceRollout) -> float:
+def _latest_retry_started_at(rollout: Assessment) -> float:
     return max(
         (parse_seconds(tries.at) for tries in _retry_records_of_service(rollout)), default=0.0
     )
 
 
-def _retry_backoff_ends_at(rollout: ServiceRollout, binding: Binding) -> float:
+def _retry_backoff_ends_at(rollout: Assessment, binding: Binding) -> float:
     latest = _latest_retry_started_at(rollout)
     if latest > rollout.context.now + MAX_TRY_DELAY:
         return 0.0  # a clock was set back
@@ -251,7 +242,7 @@ def _retry_backoff_ends_at(rollout: ServiceRollout, binding: Binding) -> float:
     return latest + backoff_delay(count - TRIES_BEFORE_BACKOFF, 2 * SHORT_TRY_DELAY, MAX_TRY_DELAY)
 
 
-def _next_retry_expected_at(rollout: ServiceRollout, binding: Binding) -> float | None:
+def _next_retry_expected_at(rollout: Assessment, binding: Binding) -> float | None:
     """Return when the service will next retry a failed version, if its tasks stay as they are.
 
     Return None if that time has passed, or if missing tasks must come up first.
@@ -262,7 +253,7 @@ def _next_retry_expected_at(rollout: ServiceRollout, binding: Binding) -> float 
     return at if rollout.context.now < at < inf else None
 
 
-def _all_tasks_steady_at(rollout: ServiceRollout) -> float:
+def _all_tasks_steady_at(rollout: Assessment) -> float:
     """Return when the running tasks will count as having stayed up; infinity if any is missing."""
     starts = [task.state_at for task in rollout.observed.tasks if task.running]
     if len(starts) < rollout.service.desired_tasks:
@@ -270,7 +261,7 @@ def _all_tasks_steady_at(rollout: ServiceRollout) -> float:
     return max(starts, default=0.0) + rollout.history.seconds_to_count_as_staying_up
 
 
-def next_retry_message(rollout: ServiceRollout, binding: Binding) -> str:
+def next_retry_message(rollout: Assessment, binding: Binding) -> str:
     """Return the message that says when a version that failed without a verdict is retried."""
     name = rollout.service.name
     wanted = binding.wanted.name if binding.wanted else "the version"
@@ -305,7 +296,7 @@ def swarm_undid_rollback(binding: Binding) -> bool:
     )
 
 
-def is_failed_version_retried_before_rollback(rollout: ServiceRollout, binding: Binding) -> bool:
+def is_failed_version_retried_before_rollback(rollout: Assessment, binding: Binding) -> bool:
     """Return whether new tasks are trying a failed version again before it is rolled back.
 
     This concerns a version whose failure has no verdict yet, and happens in two ways. Swarm may
@@ -329,9 +320,7 @@ def is_failed_version_retried_before_rollback(rollout: ServiceRollout, binding: 
     return False
 
 
-def hold_rollback_until_another_task_fails(
-    rollout: ServiceRollout, binding: Binding
-) -> Hold | None:
+def hold_rollback_until_another_task_fails(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a rollback while new tasks give the failed version another try.
 
     The hold ends when another task fails.
@@ -353,7 +342,7 @@ def hold_rollback_until_another_task_fails(
     return binding.make_hold(Reason.TRIED_ALONE, message, waits=True)
 
 
-def _is_rolled_back_after_failure(rollout: ServiceRollout) -> bool:
+def _is_rolled_back_after_failure(rollout: Assessment) -> bool:
     """Return whether the latest update is the bridge's own rollback after a failure.
 
     A rollback that an operator requested does not count.
@@ -367,7 +356,7 @@ def _is_rolled_back_after_failure(rollout: ServiceRollout) -> bool:
     return not any(version.rolled_back for target in targets for version in target.versions)
 
 
-def action_to_resume_paused_update(rollout: ServiceRollout) -> WakeUpdater | None:
+def action_to_resume_paused_update(rollout: Assessment) -> WakeUpdater | None:
     """Return the action that resumes an update which Swarm paused, once all tasks have stayed up.
 
     Only two kinds of update are resumed: the retry of a failed version, and the bridge's own

@@ -6,11 +6,15 @@ rolled back, the update has failed and gets a verdict. If an operator ran `docke
 on it.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from bridge.decide.rollout.judging import records
 from bridge.decide.rollout.judging.verdict import FailedUpdate, judge_failed_update
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import Assessment, Conclusion, Reverted
+from bridge.decide.rollout.situations.undone import (
+    changes_no_longer_in_spec,
+    changes_undone_by_deploy,
+)
 from bridge.decide.services.hung import did_exit_with_0_stop_update
 from bridge.decide.services.observed import is_bridge_service
 from bridge.decide.services.progress import latest_task_error
@@ -27,25 +31,25 @@ from bridge.decide.services.unstarted import (
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.rollout import ROLLED_BACK, SecretChange
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Reason
 from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Task
 
 
-def judge_reverted_rollouts(rollout: ServiceRollout) -> None:
+def judge_reverted_rollouts(rollout: Assessment) -> Iterator[Conclusion]:
     """Judge the rollouts that Swarm, an operator or a deploy has undone."""
     service = rollout.service
-    _lift_manual_rollbacks_to_failing_values(rollout)
+    yield from _lift_manual_rollbacks_to_failing_values(rollout)
     if service.update not in ROLLED_BACK:
-        _judge_rollouts_undone_by_deploy(rollout)
+        yield from _judge_rollouts_undone_by_deploy(rollout)
     elif service.previous is None:  # only an operator's rollback leaves a PreviousSpec
-        _judge_swarm_rollback(rollout)
+        yield from _judge_swarm_rollback(rollout)
     else:
-        _quarantine_after_manual_rollback(rollout, service.previous)
+        yield from _quarantine_after_manual_rollback(rollout, service.previous)
 
 
-def _lift_manual_rollbacks_to_failing_values(rollout: ServiceRollout) -> None:
+def _lift_manual_rollbacks_to_failing_values(rollout: Assessment) -> Iterator[Conclusion]:
     """Let a service that fails on a value which was declared unused have the present version.
 
     `docker service rollback` restores the former value even if somebody has revoked it since.
@@ -58,11 +62,11 @@ def _lift_manual_rollbacks_to_failing_values(rollout: ServiceRollout) -> None:
             is_rolled_back = service.id in version.quarantine_messages(QuarantineCause.OPERATOR)
             if is_rolled_back and version.id not in service.secret_ids:
                 why = f"{service.name} fails on its former value, which may be revoked"
-                records.lift_quarantine(rollout, version, why)
-                rollout.reverted.add(version.secret)
+                yield records.lift_quarantine(rollout, version, why)
+                yield Reverted(version.secret)
 
 
-def _judge_swarm_rollback(rollout: ServiceRollout) -> None:
+def _judge_swarm_rollback(rollout: Assessment) -> Iterator[Conclusion]:
     """Give a verdict on the versions that Swarm has rolled back.
 
     The verdict is stored in a label. Otherwise the bridge would roll the same versions out again.
@@ -70,7 +74,7 @@ def _judge_swarm_rollback(rollout: ServiceRollout) -> None:
     service, tasks = rollout.service, rollout.observed.tasks
     changes = [
         change
-        for change in _changes_no_longer_in_spec(rollout)
+        for change in changes_no_longer_in_spec(rollout)
         if not change.record.done and change.has_service_update_started(service)
     ]
     if not changes:
@@ -86,7 +90,7 @@ def _judge_swarm_rollback(rollout: ServiceRollout) -> None:
         start_error = EXIT_WITHIN_MONITOR_MESSAGE
     if not start_error:
         changes += _changes_to_judge_with_reverted_credential(rollout, changes)
-    judge_failed_update(
+    yield from judge_failed_update(
         FailedUpdate(
             rollout, changes, why, reverted=True, start_error=start_error, short_run=short_run
         )
@@ -94,7 +98,7 @@ def _judge_swarm_rollback(rollout: ServiceRollout) -> None:
 
 
 def _changes_to_judge_with_reverted_credential(
-    rollout: ServiceRollout, reverted: Sequence[SecretChange]
+    rollout: Assessment, reverted: Sequence[SecretChange]
 ) -> list[SecretChange]:
     """Return the open rollouts that must be judged along with those that Swarm has rolled back.
 
@@ -114,22 +118,15 @@ def _changes_to_judge_with_reverted_credential(
     ]
 
 
-def _judge_rollouts_undone_by_deploy(rollout: ServiceRollout) -> None:
+def _judge_rollouts_undone_by_deploy(rollout: Assessment) -> Iterator[Conclusion]:
     """Judge the rollouts that a deploy has undone by putting the service back on the alias.
 
     The deploy itself is no evidence against a version. The rollout has failed only if at least two
     tasks exited unexpectedly on the version.
     """
-    if not any(binding.on_alias for binding in rollout.bindings.values()):
-        return
     failed: list[SecretChange] = []
     failed_tasks: list[Task] = []
-    for change in _changes_no_longer_in_spec(rollout):
-        if not (
-            rollout.bindings[change.secret].on_alias and _was_undone_by_deploy(rollout, change)
-        ):
-            continue
-        rollout.cut_short = change.matches_task_template(rollout.service)
+    for change in changes_undone_by_deploy(rollout):
         if change.version.is_rollout_complete:
             continue
         exited_tasks = _tasks_exited_despite_valid_credentials(rollout, change.version)
@@ -137,17 +134,17 @@ def _judge_rollouts_undone_by_deploy(rollout: ServiceRollout) -> None:
             failed.append(change)
             failed_tasks += exited_tasks
         else:
-            _finish_or_restart_undone_rollout(rollout, change)
+            yield from _finish_or_restart_undone_rollout(rollout, change)
     if failed:
         # Deploys may come too often for Swarm's verdict, or erase it.
         failed_ids = frozenset(change.version.id for change in failed)
         error = latest_task_error(failed_tasks, failed_ids, rollout.service)
         why = f"its tasks failed between deploys, and {error}"
-        judge_failed_update(FailedUpdate(rollout, failed, why, reverted=True))
+        yield from judge_failed_update(FailedUpdate(rollout, failed, why, reverted=True))
 
 
 def _tasks_exited_despite_valid_credentials(
-    rollout: ServiceRollout, version: SecretVersion
+    rollout: Assessment, version: SecretVersion
 ) -> list[Task]:
     """Return the tasks that exited unexpectedly on a version.
 
@@ -159,22 +156,9 @@ def _tasks_exited_despite_valid_credentials(
     return [task for task in exits if ended_ids.isdisjoint(task.secret_ids)]
 
 
-def _was_undone_by_deploy(rollout: ServiceRollout, change: SecretChange) -> bool:
-    """Return whether a deploy has undone a rollout that still needs a verdict.
-
-    An open rollout needs a verdict once its update has been sent. A finished rollout needs one only
-    if the version is not yet good, and the service crashed on it after the bake.
-    """
-    later = (other.record for other in rollout.status.changes if other.secret == change.secret)
-    if any(record.is_rollback and record.index > change.record.index for record in later):
-        return False  # the bridge's own rollback led to the alias, and `retry` lifted the verdict
-    if not change.record.done:
-        return change.record.index != rollout.service.index
-    version = change.version
-    return not version.is_rollout_complete and rollout.health.crashes_after_rollout(version)
-
-
-def _finish_or_restart_undone_rollout(rollout: ServiceRollout, change: SecretChange) -> None:
+def _finish_or_restart_undone_rollout(
+    rollout: Assessment, change: SecretChange
+) -> Iterator[Conclusion]:
     """Finish, continue or restart a rollout that a deploy has undone.
 
     Finish it if the tasks have stayed up on the version between deploys for as long as the bake
@@ -187,8 +171,8 @@ def _finish_or_restart_undone_rollout(rollout: ServiceRollout, change: SecretCha
     if can_be_proved_only_via_alias(service, version, context):
         if version.will_be_retried_on(service.id):
             why = f"deploys cut each try on {service.name} short, so it is tried through the alias"
-            records.lift_quarantine(rollout, version, why)
-            rollout.reverted.add(change.secret)
+            yield records.lift_quarantine(rollout, version, why)
+            yield Reverted(change.secret)
         return  # the rollout stays open, and goes on with the switch of the alias
     if has_baked and needs_proof_beyond_bake(service, version, context):
         return
@@ -197,24 +181,20 @@ def _finish_or_restart_undone_rollout(rollout: ServiceRollout, change: SecretCha
         service, context
     )
     if has_baked and not needs_verification and rollout.bindings[change.secret].wanted == version:
-        records.close_rollout_record(rollout, change)
-        rollout.reverted.add(change.secret)
-        rollout.report(
-            change.secret,
-            State.ROLLING,
-            Reason.CONVERGED,
-            "its tasks stayed up on it between deploys",
-        )
+        yield records.close_rollout_record(rollout, change)
+        yield Reverted(change.secret)
         return
     if version.will_be_retried_on(service.id):
         return  # without its record, a suspect would count as having had its one try
     if change.was_unhealthy and not rollout.has_stayed_up:
         return  # only the record still shows that the service failed before this version
     why = f"a deploy has sent {service.name} back to the alias"
-    records.drop_rollout_record_to_retry(rollout, version, Reason.SUPERSEDED, why)
+    yield records.drop_rollout_record_to_retry(rollout, version, why)
 
 
-def _quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozenset[str]) -> None:
+def _quarantine_after_manual_rollback(
+    rollout: Assessment, previous: frozenset[str]
+) -> Iterator[Conclusion]:
     """Quarantine the versions that an operator's ``docker service rollback`` took from the spec.
 
     If a second rollback brings those versions back, lift their quarantine.
@@ -232,23 +212,21 @@ def _quarantine_after_manual_rollback(rollout: ServiceRollout, previous: frozens
             for other in rollout.bindings[version.secret].target.all_versions:
                 # A write of other fields has passed this very quarantine on to its version.
                 if other in skipped or other.quarantines.get(rollout.service.id) == mark:
-                    records.lift_quarantine(rollout, other, why)
-            rollout.reverted.add(version.secret)
+                    yield records.lift_quarantine(rollout, other, why)
+            yield Reverted(version.secret)
 
     # The rollback of a repair only undoes the bridge's answer to a stack deploy.
-    left = [c.version for c in _changes_no_longer_in_spec(rollout) if not c.record.repairs]
+    left = [c.version for c in changes_no_longer_in_spec(rollout) if not c.record.repairs]
     for version in (*left, *_versions_possibly_deployed_after_adoption(rollout)):
         if _does_manual_rollback_reject_version(rollout, version, previous):
             binding = rollout.bindings[version.secret]
             why = "an operator rolled the service back"
-            records.quarantine(rollout, version, QuarantineCause.OPERATOR, why)
-            rollout.hold_rollout(
-                binding.make_hold(Reason.SET_ASIDE, f"{version.docker_name}: {why}")
-            )
-            rollout.reverted.add(version.secret)
+            yield records.quarantine(rollout, version, QuarantineCause.OPERATOR, why)
+            yield binding.make_hold(Reason.SET_ASIDE, f"{version.docker_name}: {why}")
+            yield Reverted(version.secret)
 
 
-def _versions_possibly_deployed_after_adoption(rollout: ServiceRollout) -> list[SecretVersion]:
+def _versions_possibly_deployed_after_adoption(rollout: Assessment) -> list[SecretVersion]:
     """Return the versions that a deploy may have given the service before it was rolled back.
 
     A deploy leaves no rollout record, so these are guesses, which the caller checks against the
@@ -265,7 +243,7 @@ def _versions_possibly_deployed_after_adoption(rollout: ServiceRollout) -> list[
 
 
 def _does_manual_rollback_reject_version(
-    rollout: ServiceRollout, version: SecretVersion, previous: frozenset[str]
+    rollout: Assessment, version: SecretVersion, previous: frozenset[str]
 ) -> bool:
     """Return whether an operator's `docker service rollback` counts as rejecting the version.
 
@@ -291,30 +269,10 @@ def _does_manual_rollback_reject_version(
 
 
 def _later_versions_skipped_for_same_value(
-    version: SecretVersion, rollout: ServiceRollout
+    version: SecretVersion, rollout: Assessment
 ) -> list[SecretVersion]:
     """Return the later versions whose rollout the service skipped, as their value was the same."""
     kept_ids = {file.id for file in version.files.values()}
     service_id = rollout.service.id
     same = (v for v in rollout.bindings[version.secret].target.versions if v.unchanged & kept_ids)
     return [v for v in same if service_id in v.records and v.records[service_id].skipped]
-
-
-def _changes_no_longer_in_spec(rollout: ServiceRollout) -> list[SecretChange]:
-    """Return the service's recorded rollouts that were undone, and have no verdict yet.
-
-    A rollout counts as undone if its version is no longer in the service's spec.
-    """
-    service = rollout.service
-    changes = []
-    for binding in rollout.bindings.values():
-        for version in binding.target.versions:
-            record = version.records.get(service.id)
-            if record is None or version.id in service.secret_ids:
-                continue
-            mark = version.quarantine_for(service.id)
-            if mark and not mark.tried:
-                continue  # it has its verdict; a suspect that was tried alone needs another
-            if not version.is_blocked_for(service.id):
-                changes.append(SecretChange(version, record))
-    return changes

@@ -10,9 +10,11 @@ sets it aside, and `api` is rolled back to `db_v1`. The new tasks on `db_v1` the
 A task from before the failure proves nothing, since it may live on its open connections.
 """
 
+from collections.abc import Iterator
+
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records, recovery
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import Assessment, Conclusion, Reverted
 from bridge.model.cycle.rollout import Phase, SecretChange
 from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
@@ -20,7 +22,7 @@ from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, UPDATE_IN_PROGRES
 from bridge.model.text.times import parse_seconds
 
 
-def review_verdicts(rollout: ServiceRollout, phase: Phase) -> None:
+def review_verdicts(rollout: Assessment) -> Iterator[Conclusion]:
     """Check the verdict on each version that the service was rolled back from.
 
     If the service stays up on the former version, the verdict becomes final. If it fails there too,
@@ -37,17 +39,17 @@ def review_verdicts(rollout: ServiceRollout, phase: Phase) -> None:
             if mark is None or not _can_verdict_still_change(mark, version, rollout):
                 continue
             if mark.is_undecided:
-                _finalise_quarantine_after_last_retry(rollout, binding, version, mark)
+                yield from _finalise_quarantine_after_last_retry(rollout, binding, version, mark)
             elif (
                 mark.by == QuarantineCause.FAILURE
                 or mark.tried
                 or _is_good_but_quarantined_for_service_fault(version, mark)
             ):
-                _finalise_or_withdraw_verdict(rollout, binding, version, mark, phase)
+                yield from _finalise_or_withdraw_verdict(rollout, binding, version, mark)
 
 
 def _can_verdict_still_change(
-    mark: Quarantine, version: SecretVersion, rollout: ServiceRollout
+    mark: Quarantine, version: SecretVersion, rollout: Assessment
 ) -> bool:
     if mark.by not in FAILURE_CAUSES or mark.is_final:
         return False
@@ -72,8 +74,8 @@ def _is_good_but_quarantined_for_service_fault(version: SecretVersion, mark: Qua
 
 
 def _finalise_quarantine_after_last_retry(
-    rollout: ServiceRollout, binding: Binding, version: SecretVersion, mark: Quarantine
-) -> None:
+    rollout: Assessment, binding: Binding, version: SecretVersion, mark: Quarantine
+) -> Iterator[Conclusion]:
     if (
         binding.alone
         and recovery.has_used_up_retries_on_healthy_service(version, rollout)
@@ -86,17 +88,16 @@ def _finalise_quarantine_after_last_retry(
             if is_late and not version.is_rollout_complete
             else QuarantineCause.SERVICE
         )
-        records.make_quarantine_final(rollout, version, Quarantine(by, mark.at, why))
+        yield records.make_quarantine_final(rollout, version, Quarantine(by, mark.at, why))
 
 
 def _finalise_or_withdraw_verdict(
-    rollout: ServiceRollout,
+    rollout: Assessment,
     binding: Binding,
     version: SecretVersion,
     mark: Quarantine,
-    phase: Phase,
-) -> None:
-    is_refuted = _rollback_has_failed(rollout, binding, phase)
+) -> Iterator[Conclusion]:
+    is_refuted = _rollback_has_failed(rollout, binding)
     # No tries are stored for a generation that gets a successor, nor by releases up to 0.5.0.
     may_be_tried = mark.tries is not None or _is_good_but_quarantined_for_service_fault(
         version, mark
@@ -104,9 +105,9 @@ def _finalise_or_withdraw_verdict(
     if may_be_tried:
         later = _tasks_created_since_version_failed(version, mark, rollout)
         if rollout.have_tasks_stayed_up(later):
-            records.make_quarantine_final(rollout, version, mark)
+            yield records.make_quarantine_final(rollout, version, mark)
             return
-        rollout.wake_when_tasks_are_steady(later)
+        yield from rollout.when_tasks_are_steady(later)
         is_refuted |= _has_any_task_failed(later, mark, rollout)
     context = rollout.context
     is_late = (
@@ -118,12 +119,12 @@ def _finalise_or_withdraw_verdict(
         why = f"{mark.why}. The service fails on {former} too"
         if rollout.observed.progress.error != mark.why:
             why += rollout.observed.progress.error_suffix
-        records.quarantine(
+        yield records.quarantine(
             rollout, version, QuarantineCause.SERVICE, why, undecided=may_be_tried, late=is_late
         )
 
 
-def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRollout) -> bool:
+def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: Assessment) -> bool:
     """Return whether one of ``tasks``, which started after a rollback, has failed.
 
     ``mark`` is the quarantine of the version that was rolled back. Return False if somebody has
@@ -142,7 +143,7 @@ def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: ServiceRo
 
 
 def _tasks_created_since_version_failed(
-    version: SecretVersion, mark: Quarantine, rollout: ServiceRollout
+    version: SecretVersion, mark: Quarantine, rollout: Assessment
 ) -> list[Task]:
     """Return the tasks that were created after the version failed, and run without it.
 
@@ -161,7 +162,7 @@ def _tasks_created_since_version_failed(
     ]
 
 
-def _is_docker_secret_proven(secret_id: str, rollout: ServiceRollout) -> bool:
+def _is_docker_secret_proven(secret_id: str, rollout: Assessment) -> bool:
     swarm = rollout.context.swarm
     version = swarm.version_by_id.get(secret_id)
     if version is None:
@@ -169,7 +170,7 @@ def _is_docker_secret_proven(secret_id: str, rollout: ServiceRollout) -> bool:
     return version.is_rollout_complete or version.has_baked(rollout.service.id)
 
 
-def _rollback_has_failed(rollout: ServiceRollout, binding: Binding, phase: Phase) -> bool:
+def _rollback_has_failed(rollout: Assessment, binding: Binding) -> bool:
     """Return whether the service has failed on its rollback target, although that is proven.
 
     This reads the state of the update, since Swarm's task history may not show the failure.
@@ -182,10 +183,10 @@ def _rollback_has_failed(rollout: ServiceRollout, binding: Binding, phase: Phase
     is_open = any(
         c.version == former and c.matches_task_template(service) for c in rollout.status.changes
     )
-    return is_open and phase == Phase.FAILED
+    return is_open and rollout.status.phase == Phase.FAILED
 
 
-def cancel_rollback(rollout: ServiceRollout) -> None:
+def cancel_rollback(rollout: Assessment) -> Iterator[Conclusion]:
     """Cancel a pending rollback, because the service has baked on the failed version after all.
 
     This applies to versions whose failure has no verdict yet. Rolling back now could do harm: if
@@ -203,14 +204,14 @@ def cancel_rollback(rollout: ServiceRollout) -> None:
         if not (is_new or is_being_tried or version.awaits_retry_for_verdict(service.id)):
             continue
         if record := version.open_rollout_record(service.id):
-            records.close_rollout_record(rollout, SecretChange(version, record))
+            yield records.close_rollout_record(rollout, SecretChange(version, record))
         else:
             why = f"{service.name} has stayed up on it after all"
-            records.lift_quarantine(rollout, version, why)
-        rollout.reverted.add(version.secret)
+            yield records.lift_quarantine(rollout, version, why)
+        yield Reverted(version.secret)
 
 
-def lift_quarantines_set_by_adoption(rollout: ServiceRollout) -> None:
+def lift_quarantines_set_by_adoption(rollout: Assessment) -> Iterator[Conclusion]:
     """Lift a quarantine that an adoption has set, once the service runs on that version anyway.
 
     Say that `pay` had `key_v2` when `key_v3` was adopted. `key_v3` is quarantined for `pay`, so
@@ -226,17 +227,10 @@ def lift_quarantines_set_by_adoption(rollout: ServiceRollout) -> None:
             continue
         # A rollback from the next version must return to this one, however young its tasks are.
         is_baseline = binding.swap is not None and not binding.is_rollback
-        if is_baseline or _has_stayed_up_on_version(rollout, current):
+        tasks = [task for task in rollout.observed.tasks if current.id in task.secret_ids]
+        yield from rollout.when_tasks_are_steady(tasks)
+        # No task of a job stays up.
+        has_stayed_up = service.is_job or rollout.have_tasks_stayed_up(tasks, service.desired_tasks)
+        if is_baseline or (has_stayed_up and service.update not in UPDATE_IN_PROGRESS):
             why = f"somebody has given it to {service.name}, which the adoption had left alone"
-            records.lift_quarantine(rollout, current, why)
-
-
-def _has_stayed_up_on_version(rollout: ServiceRollout, version: SecretVersion) -> bool:
-    service = rollout.service
-    if service.update in UPDATE_IN_PROGRESS:
-        return False
-    if service.is_job:
-        return True  # none of its tasks stays up
-    tasks = [task for task in rollout.observed.tasks if version.id in task.secret_ids]
-    rollout.wake_when_tasks_are_steady(tasks)
-    return rollout.have_tasks_stayed_up(tasks, service.desired_tasks)
+            yield records.lift_quarantine(rollout, current, why)

@@ -17,13 +17,12 @@ version is *proven* once all its services have stayed up on it. ``review.py`` re
 module does not.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging import records
-from bridge.decide.rollout.judging.recovery import steps_to_restart_if_swarm_gave_up
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import Assessment, Conclusion, Fault, Reverted
 from bridge.decide.rollout.units import rest_of_failed_unit, unit_of
 from bridge.decide.services.hung import did_lost_node_stop_update
 from bridge.decide.services.unstarted import (
@@ -32,7 +31,7 @@ from bridge.decide.services.unstarted import (
     reason_for_task_start_error,
 )
 from bridge.model.cycle.rollout import SecretChange
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Reason
 from bridge.model.stored.marks import QuarantineCause
 from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
@@ -54,7 +53,7 @@ class FailedUpdate:
             ``update_config.monitor``, which Swarm takes for a failure.
     """
 
-    rollout: ServiceRollout
+    rollout: Assessment
     changes: Sequence[SecretChange]
     why: str
     reverted: bool = False
@@ -129,7 +128,7 @@ def _other_secret_may_be_cause(failure: FailedUpdate, version: SecretVersion) ->
     return any(b.swap or b.has_invalid_credential or b.credential_may_be_lost for b in others)
 
 
-def crashed_before_update(rollout: ServiceRollout, changes: Sequence[SecretChange]) -> bool:
+def crashed_before_update(rollout: Assessment, changes: Sequence[SecretChange]) -> bool:
     """Return whether a task crashed on the former version, shortly before the update or since.
 
     The rollout record may still say that the service was healthy, because all tasks can be up
@@ -157,7 +156,7 @@ def _will_rollback_bring_another_candidate(failure: FailedUpdate, version: Secre
     return any(other.candidate and not other.candidate.quarantined for other in others)
 
 
-def _unpaused_bindings(rollout: ServiceRollout, besides: set[str]) -> list[Binding]:
+def _unpaused_bindings(rollout: Assessment, besides: set[str]) -> list[Binding]:
     others = (binding for name, binding in rollout.bindings.items() if name not in besides)
     return [other for other in others if not pause_of(rollout.context.swarm.pauses, other.name)]
 
@@ -193,47 +192,53 @@ def _other_version_in_spec_may_be_cause(failure: FailedUpdate, version: SecretVe
     return False
 
 
-def judge_failed_update(failure: FailedUpdate) -> None:
-    """Record and report the verdict on each version of a failed update."""
+def judge_failed_update(failure: FailedUpdate) -> Iterator[Conclusion]:
+    """Yield the verdict on each version of a failed update."""
     rollout, service = failure.rollout, failure.rollout.service
     if failure.reverted and did_lost_node_stop_update(service, rollout.observed):
         why = f"Swarm rolled {service.name} back for a task that was lost with its node"
         for change in failure.changes:
-            records.drop_rollout_record_to_retry(rollout, change.version, Reason.NODE_LOST, why)
+            yield records.drop_rollout_record_to_retry(
+                rollout, change.version, why, Reason.NODE_LOST
+            )
         return
     if failure.reverted:
-        rollout.reverted.update(change.secret for change in failure.changes)
-    blamed = [c.version for c in failure.changes if not _record_other_explanation(failure, c)]
+        yield from (Reverted(change.secret) for change in failure.changes)
+    blamed = []
+    for change in failure.changes:
+        if explanation := list(_other_explanation(failure, change)):
+            yield from explanation
+        else:
+            blamed.append(change.version)
     # Write the quarantines last. If the bridge crashed after writing only those, a blameless
     # version of the same update would seem to have failed alone.
     for version in blamed:
-        _report_and_quarantine_version(failure, version, _cause_of_quarantine(failure, version))
+        yield from _blame_version(failure, version, _cause_of_quarantine(failure, version))
 
 
-def _record_other_explanation(failure: FailedUpdate, change: SecretChange) -> bool:
-    """Record the first thing that shows a version to be blameless; return whether there is one."""
+def _other_explanation(failure: FailedUpdate, change: SecretChange) -> Iterator[Conclusion]:
+    """Yield what follows from the first thing that shows a version to be blameless, if any does."""
     rollout, service, version = failure.rollout, failure.rollout.service, change.version
     binding = rollout.bindings[version.secret]
     if failure.start_error:
         reason = reason_for_task_start_error(failure.start_error)
         why = f"Swarm rolled the service back ({failure.start_error})"
         cause = StartObstacle(reason, why, short_run=failure.short_run)
-        records.label_that_tasks_cannot_start(rollout, version, cause, is_rollback=True)
+        yield from records.label_that_tasks_cannot_start(rollout, version, cause, is_rollback=True)
         steps = STEPS_AFTER_SHORT_RUN if failure.short_run else ()
-        rollout.hold_rollout(binding.make_hold(reason, why, steps=steps))
+        yield binding.make_hold(reason, why, steps=steps)
     elif not (failure.reverted or any(c.matches_task_template(service) for c in failure.changes)):
         why = f"somebody else changed {service.name} during its roll ({failure.why})"
-        rollout.hold_rollout(binding.make_hold(Reason.CHANGED_MEANWHILE, why))
+        yield binding.make_hold(Reason.CHANGED_MEANWHILE, why)
     elif credential := _invalid_credential_of_other_secret(failure, version):
-        _defer_verdict_until_credential_works(failure, version, credential)
+        yield from _defer_verdict_until_credential_works(failure, version, credential)
     elif not _is_version_proven(failure, version):
-        return False
+        return
     elif failure.reverted and _did_update_bring_another_candidate(failure, version):
         why = f"Swarm rolled {service.name} back for another version, and this one comes again"
-        records.drop_rollout_record_to_retry(rollout, version, Reason.SUPERSEDED, why)
+        yield records.drop_rollout_record_to_retry(rollout, version, why)
     else:
-        _blame_service(failure, change)
-    return True
+        yield from _blame_service(failure, change)
 
 
 def _cause_of_quarantine(failure: FailedUpdate, version: SecretVersion) -> QuarantineCause:
@@ -252,13 +257,13 @@ def _cause_of_quarantine(failure: FailedUpdate, version: SecretVersion) -> Quara
     return QuarantineCause.FAILURE
 
 
-def set_aside_rest_of_failed_units(rollout: ServiceRollout) -> None:
+def set_aside_rest_of_failed_units(rollout: Assessment) -> Iterator[Conclusion]:
     """Quarantine the versions that must be rolled back along with one that has failed.
 
     A verdict covers a whole unit. But it may come from a service that has only a part of it, or the
     bridge may have been killed between two labels.
     """
-    service_id = rollout.service.id
+    service_id, judged = rollout.service.id, {note.secret_id for note in rollout.notes}
     for binding in rollout.bindings.values():
         for version in rest_of_failed_unit(rollout, binding):
             other = rollout.bindings[version.secret]
@@ -266,20 +271,21 @@ def set_aside_rest_of_failed_units(rollout: ServiceRollout) -> None:
             has_way_back = former is not None and not other.target.why_withheld(former)
             if not has_way_back or version.is_quarantined_for(service_id):
                 continue
-            rollout.reverted.add(version.secret)
-            if not any(note.secret_id == version.id for note in rollout.notes):
+            yield Reverted(version.secret)
+            if version.id not in judged:
+                judged.add(version.id)
                 why = f"it moves together with {binding.name}: {binding.rollback_reason}"
                 mark = binding.current.quarantine_for(service_id) if binding.current else None
                 by = mark.by if mark else QuarantineCause.FAILURE
-                records.quarantine(
+                yield records.quarantine(
                     rollout, version, by, why, undecided=by != QuarantineCause.FAILURE
                 )
 
 
 def _defer_verdict_until_credential_works(
     failure: FailedUpdate, version: SecretVersion, credential: SecretVersion
-) -> None:
-    """Report the failure but blame no version, as another secret's credential may be invalid.
+) -> Iterator[Conclusion]:
+    """Note the failure but blame no version, as another secret's credential may be invalid.
 
     ``version`` is judged once the service has a working credential for that other secret.
     """
@@ -288,7 +294,7 @@ def _defer_verdict_until_credential_works(
         f"{failure.why}; that says nothing about {version.docker_name} while the credential of"
         f" {credential.docker_name} does not work"
     )
-    rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, message)
+    yield Fault(version.secret, Reason.SERVICE_UNHEALTHY, message)
     if not failure.reverted:
         return  # the replacement of the credential joins the open rollout
     dead = rollout.bindings[credential.secret]
@@ -301,20 +307,20 @@ def _defer_verdict_until_credential_works(
     cannot_wait = binding.is_expiring and (is_paused or is_from_pipeline)
     if is_replaced or cannot_wait or binding.wanted != version:
         # The record must go first, or the next update's failure would count against it too.
-        records.drop_rollout_record_to_retry(rollout, version, Reason.SUPERSEDED, message)
+        yield records.drop_rollout_record_to_retry(rollout, version, message)
 
 
-def _report_and_quarantine_version(
+def _blame_version(
     failure: FailedUpdate, version: SecretVersion, by: QuarantineCause
-) -> None:
+) -> Iterator[Conclusion]:
     rollout, why = failure.rollout, failure.why
     if failure.was_unhealthy_before:
         why += ". The service was already unhealthy"
-    rollout.report(version.secret, State.DEGRADED, records.REASON_BY_QUARANTINE_CAUSE[by], why)
+    yield Fault(version.secret, records.REASON_BY_QUARANTINE_CAUSE[by], why)
     everywhere = rollout.context.rollout.rolls_back_all and by == QuarantineCause.FAILURE
     existing = version.quarantines.get("" if everywhere else rollout.service.id)
     if existing is None or existing.by != by:
-        records.quarantine(
+        yield records.quarantine(
             rollout,
             version,
             by,
@@ -324,7 +330,7 @@ def _report_and_quarantine_version(
         )
 
 
-def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
+def _blame_service(failure: FailedUpdate, change: SecretChange) -> Iterator[Conclusion]:
     """Treat a failure on a proven version as the service's own fault.
 
     The service normally stays on the version, and nothing is quarantined. In three cases the
@@ -338,20 +344,19 @@ def _blame_service(failure: FailedUpdate, change: SecretChange) -> None:
         # Without a mark the version would be rolled out again.
         is_newest = version in rollout.bindings[version.secret].target.versions[:1]
         undecided = is_newest and failure.was_unhealthy_before
-        records.quarantine(
+        yield records.quarantine(
             rollout, version, QuarantineCause.SERVICE, failure.why, undecided=undecided
         )
         return
 
-    steps = steps_to_restart_if_swarm_gave_up(rollout)
-    rollout.report(version.secret, State.DEGRADED, Reason.SERVICE_UNHEALTHY, failure.why, steps)
+    yield Fault(version.secret, Reason.SERVICE_UNHEALTHY, failure.why)
     former = rollout.bindings[version.secret].target.version_before_rollback(service.id)
     is_operators_choice = former and version.order < former.order
     if is_operators_choice or _did_version_become_good_without_service(rollout, change):
-        records.quarantine(rollout, version, QuarantineCause.SERVICE, failure.why)
+        yield records.quarantine(rollout, version, QuarantineCause.SERVICE, failure.why)
 
 
-def _did_version_become_good_without_service(rollout: ServiceRollout, change: SecretChange) -> bool:
+def _did_version_become_good_without_service(rollout: Assessment, change: SecretChange) -> bool:
     """Return whether the version became good while this service stayed on an older good one.
 
     That happens if no node could take the service's tasks, for example. The older version was then

@@ -1,1 +1,1 @@
-"""Reporting: what is still wrong with a service once its updates are decided."""
+"""Words the findings on a service. No rule imports this package."""

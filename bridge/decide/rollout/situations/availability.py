@@ -27,12 +27,12 @@ from dataclasses import replace
 from itertools import pairwise
 
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.labels import drop_labels, put_label
+from bridge.decide.rollout.service import Assessment, Conclusion, ServiceRollout
 from bridge.decide.services.retired import is_rolled_back_by_swarm
 from bridge.decide.services.start_times import measured_start_seconds
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
-from bridge.model.reasons import Reason
 from bridge.model.stored.outages import (
     PeriodWithoutTask,
     Restarts,
@@ -60,31 +60,55 @@ _QUIET_INTERVALS = 3
 _Labels = list[tuple[SecretVersion, str]]
 
 
-def track_downtime(rollout: ServiceRollout) -> tuple[float | None, list[Annotate]]:
-    """Return since when the service is down, and the writes of its ``no_task`` label.
+def track_outages(
+    rollouts: Iterable[ServiceRollout],
+) -> tuple[list[ServiceRollout], list[Annotate]]:
+    """Return each service with what is known of its outage, and the labels that record outages."""
+    tracked = []
+    notes: list[Annotate] = []
+    for rollout, gap_notes in map(_track_downtime, rollouts):
+        tracked.append(_track_outage_after_update(rollout))
+        notes += (*_record_restarts(rollout), *gap_notes)
+    return tracked, notes
+
+
+def _track_downtime(rollout: ServiceRollout) -> tuple[ServiceRollout, list[Annotate]]:
+    """Return the rollout with its ``down_since``, and the writes of its ``no_task`` label.
 
     That label records a period without a running task. The time is None if the service is not down,
     has a running task again, or had one until the update that is running.
     """
     stored = _versions_with_label(rollout, NO_TASK)
     if rollout.service.is_inconsistent or not (stored or rollout.status.lacks_tasks):
-        return None, []
+        return rollout, []
 
     gaps = filter(None, (PeriodWithoutTask.read(text) for _, text in stored))
     gap = max(gaps, key=lambda gap: (gap.since, gap.is_down), default=None)
     gap = _current_period_without_task(rollout, gap)
+    wake = _times_when_period_may_change(rollout, gap) if gap else []
 
     # During a repair, an old task may only be between two crashes.
     is_repair = any(change.was_unhealthy for change in rollout.status.changes)
     has_task_again = bool(rollout.observed.progress.good if is_repair else rollout.health.running)
     down_since = gap.since if gap and gap.is_down and not has_task_again else None
     if down_since is not None and (due := _deadline_of_start_after_recovery(rollout, down_since)):
-        rollout.wake.append(due)
+        wake.append(due)
         down_since = None  # the label stays, in case this start fails too
-    return down_since, list(_label_writes_for_period_without_task(rollout, gap, stored))
+    rollout = replace(rollout.concluding(wake), down_since=down_since)
+    return rollout, list(_label_writes_for_period_without_task(rollout, gap, stored))
 
 
-def _deadline_of_start_after_recovery(rollout: ServiceRollout, down_since: float) -> float | None:
+def _times_when_period_may_change(rollout: Assessment, gap: PeriodWithoutTask) -> list[float]:
+    if rollout.health.running:
+        return [rollout.health.up_since() + RECOVERY_PERIOD]
+    return (
+        []
+        if gap.is_down
+        else [gap.since + _MIN_GAP_TO_RECORD, task_start_deadline(rollout, gap.since)]
+    )
+
+
+def _deadline_of_start_after_recovery(rollout: Assessment, down_since: float) -> float | None:
     """Return until when a service may lack a task because an update stopped its working one.
 
     An outage stays recorded until a task has run for ``RECOVERY_PERIOD``, and the corrected value
@@ -97,19 +121,18 @@ def _deadline_of_start_after_recovery(rollout: ServiceRollout, down_since: float
     return due if rollout.context.now < due else None
 
 
-def _versions_with_label(rollout: ServiceRollout, prefix: str) -> _Labels:
+def _versions_with_label(rollout: Assessment, prefix: str) -> _Labels:
     """Return each version that has the label ``<prefix><service id>``, with that label's value."""
     label = prefix + rollout.service.id
     return [
         (version, version.read_from.labels[label])
-        for binding in rollout.bindings.values()
-        for version in binding.target.all_versions
+        for version in rollout.all_versions
         if version.read_from and label in version.read_from.labels
     ]
 
 
 def _latest_update_that_found_service_up(
-    rollout: ServiceRollout, *, otherwise: float
+    rollout: Assessment, *, otherwise: float
 ) -> ServiceUpBeforeUpdate:
     """Return the newest was-up label. It shows that any outage from an earlier update had ended."""
     labels = _versions_with_label(rollout, WAS_UP)
@@ -117,7 +140,7 @@ def _latest_update_that_found_service_up(
     return max(updates, key=lambda update: update.at, default=ServiceUpBeforeUpdate(otherwise))
 
 
-def task_start_deadline(rollout: ServiceRollout, since: float) -> float:
+def task_start_deadline(rollout: Assessment, since: float) -> float:
     """Return when a service that has been starting since ``since`` should have a running task."""
     service = rollout.service
     latest = _latest_update_that_found_service_up(rollout, otherwise=since)
@@ -140,7 +163,7 @@ def task_start_deadline(rollout: ServiceRollout, since: float) -> float:
 
 
 def _current_period_without_task(
-    rollout: ServiceRollout, gap: PeriodWithoutTask | None
+    rollout: Assessment, gap: PeriodWithoutTask | None
 ) -> PeriodWithoutTask | None:
     """Return the service's present period without a running task; None if the service is up.
 
@@ -155,20 +178,16 @@ def _current_period_without_task(
     if gap and _was_service_up_after(rollout, gap.since):
         gap = None  # it ended while no bridge was running
     if rollout.health.running:
-        recovered_at = rollout.health.up_since() + RECOVERY_PERIOD
-        if gap and gap.is_down and now < recovered_at:
-            rollout.wake.append(recovered_at)
-            return gap
-        return None
+        has_recovered = now >= rollout.health.up_since() + RECOVERY_PERIOD
+        return gap if gap and gap.is_down and not has_recovered else None
     gap = gap or _new_period_without_task(rollout)
     due = task_start_deadline(rollout, gap.since)
     if gap.is_down or rollout.health.is_down or now >= due:
         return PeriodWithoutTask(gap.since, is_down=True)
-    rollout.wake += (gap.since + _MIN_GAP_TO_RECORD, due)
     return gap
 
 
-def _new_period_without_task(rollout: ServiceRollout) -> PeriodWithoutTask:
+def _new_period_without_task(rollout: Assessment) -> PeriodWithoutTask:
     """Return a new record of a period in which the service has no running task.
 
     The period begins at the last second in which a task may have been running.
@@ -188,7 +207,7 @@ def _new_period_without_task(rollout: ServiceRollout) -> PeriodWithoutTask:
     return PeriodWithoutTask(since, is_down=False)
 
 
-def _was_service_up_after(rollout: ServiceRollout, since: float) -> bool:
+def _was_service_up_after(rollout: Assessment, since: float) -> bool:
     """Return whether the task history shows that the service was up at some time after ``since``.
 
     The evidence is a task that stayed up until an update replaced it.
@@ -208,7 +227,7 @@ def _was_service_up_after(rollout: ServiceRollout, since: float) -> bool:
 
 
 def _label_writes_for_period_without_task(
-    rollout: ServiceRollout, gap: PeriodWithoutTask | None, stored: _Labels
+    rollout: Assessment, gap: PeriodWithoutTask | None, stored: _Labels
 ) -> Iterator[Annotate]:
     """Yield the label writes that record the service's period without a running task.
 
@@ -219,16 +238,10 @@ def _label_writes_for_period_without_task(
     label = NO_TASK + service.id
     if gap is None or (not gap.is_down and rollout.context.now < gap.since + _MIN_GAP_TO_RECORD):
         why = f"{service.name} has stopped waiting for a task"
-        for version, _ in stored:
-            yield Annotate.for_version(
-                version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({label})
-            )
+        yield from (drop_labels(version, [label], why) for version, _ in stored)
     elif versions and not any((version, gap.write()) in stored for version in versions):
-        why = f"{service.name} has no task"
         labelled_version = min(versions, key=lambda version: version.secret)
-        yield Annotate.for_version(
-            labelled_version, reason=Reason.SUPERSEDED, why=why, put={label: gap.write()}
-        )
+        yield put_label(labelled_version, label, gap.write(), f"{service.name} has no task")
 
 
 def time_last_up_before_update(version: SecretVersion, service_id: str) -> float | None:
@@ -241,7 +254,7 @@ def time_last_up_before_update(version: SecretVersion, service_id: str) -> float
     return ServiceUpBeforeUpdate.read(text).at if text else None
 
 
-def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> dict[str, str]:
+def label_saying_service_was_up(rollout: Assessment, binding: Binding) -> dict[str, str]:
     """Return the ``WAS_UP`` label, which records that the service was up just before its update.
 
     If the service is already down, an earlier update may have taken it down. Return a copy of that
@@ -262,7 +275,7 @@ def label_saying_service_was_up(rollout: ServiceRollout, binding: Binding) -> di
     return {}
 
 
-def track_outage_after_update(rollout: ServiceRollout, down_since: float | None) -> None:
+def _track_outage_after_update(rollout: ServiceRollout) -> ServiceRollout:
     """Note in the service's status whether its outage began with one of the bridge's updates.
 
     If so, ``status.down_after`` names the secrets of that update. Once the service has stayed up
@@ -270,37 +283,40 @@ def track_outage_after_update(rollout: ServiceRollout, down_since: float | None)
     """
     labelled = [version for version, _ in _versions_with_label(rollout, WAS_UP)]
     if not labelled or rollout.service.is_inconsistent:
-        return
+        return rollout
     now = rollout.context.now
     since = min(now, _latest_update_that_found_service_up(rollout, otherwise=now).at)
 
     if not _are_all_desired_tasks_up(rollout):
-        rollout.wake_when_tasks_are_steady(rollout.observed.tasks)
-        if _is_down_since_update(rollout, since, down_since) or _are_tasks_missing_due_to_failure(
+        rollout = rollout.concluding(rollout.when_tasks_are_steady(rollout.observed.tasks))
+        if _is_down_since_update(rollout, since) or _are_tasks_missing_due_to_failure(
             rollout, labelled, since
         ):
             secrets = tuple(dict.fromkeys(version.secret for version in labelled))
-            rollout.status = replace(rollout.status, down_after=secrets)
-            _copy_was_up_label_to_current_credentials(rollout, labelled, since)
+            rollout = replace(rollout, status=replace(rollout.status, down_after=secrets))
+            return rollout.concluding(
+                _copy_was_up_label_to_current_credentials(rollout, labelled, since)
+            )
     elif not (rollout.ready or rollout.is_in_progress or rollout.health.loop):
-        _drop_was_up_labels_after_recovery(rollout, labelled, since)
+        return rollout.concluding(_drop_was_up_labels_after_recovery(rollout, labelled, since))
+    return rollout
 
 
-def _is_down_since_update(
-    rollout: ServiceRollout, updated_at: float, down_since: float | None
-) -> bool:
-    if down_since is None:
+def _is_down_since_update(rollout: ServiceRollout, updated_at: float) -> bool:
+    if rollout.down_since is None:
         return False
     if rollout.context.now >= task_start_deadline(rollout, updated_at):
         return True
     # The start gets its time if the service had only just come back, or has lost an old task.
     failures = rollout.health.failures
-    return down_since >= updated_at and not any(task.created < updated_at for task in failures)
+    return rollout.down_since >= updated_at and not any(
+        task.created < updated_at for task in failures
+    )
 
 
 def _copy_was_up_label_to_current_credentials(
     rollout: ServiceRollout, labelled: list[SecretVersion], since: float
-) -> None:
+) -> Iterator[Annotate]:
     """Copy the ``WAS_UP`` label to the credentials that the service has after Swarm's rollback.
 
     The label records that the service was up before the bridge's update. It is on the credential
@@ -312,37 +328,29 @@ def _copy_was_up_label_to_current_credentials(
     for version in rollout.versions:
         if version.leased and version.secret in secrets and version not in labelled:
             why = f"{rollout.service.name} is still down after its update"
-            put = {WAS_UP + rollout.service.id: timestamp(since)}
-            rollout.notes.append(
-                Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
-            )
+            yield put_label(version, WAS_UP + rollout.service.id, timestamp(since), why)
 
 
 def _drop_was_up_labels_after_recovery(
-    rollout: ServiceRollout, labelled: list[SecretVersion], since: float
-) -> None:
+    rollout: Assessment, labelled: list[SecretVersion], since: float
+) -> Iterable[Conclusion]:
     service, tasks = rollout.service, rollout.observed.tasks
     has_failed = any(version.has_failed for version in labelled)
     has_failed |= service.update in ROLLED_BACK  # a lost credential leaves the version unblamed
     if has_failed:  # older tasks may be up only thanks to their open connections
         tasks = tuple(task for task in tasks if task.created >= since)
     if not rollout.have_tasks_stayed_up(tasks, min(1, service.desired_tasks)):
-        rollout.wake_when_tasks_are_steady(tasks)
-        return
+        return rollout.when_tasks_are_steady(tasks)
     why = f"{service.name} has stayed up since its update"
-    drop = frozenset({WAS_UP + service.id})
-    for version in labelled:
-        rollout.notes.append(
-            Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
-        )
+    return [drop_labels(version, [WAS_UP + service.id], why) for version in labelled]
 
 
-def _are_all_desired_tasks_up(rollout: ServiceRollout) -> bool:
+def _are_all_desired_tasks_up(rollout: Assessment) -> bool:
     return rollout.health.slots_up + rollout.status.resting >= rollout.service.desired_tasks
 
 
 def _are_tasks_missing_due_to_failure(
-    rollout: ServiceRollout, labelled: list[SecretVersion], since: float
+    rollout: Assessment, labelled: list[SecretVersion], since: float
 ) -> bool:
     """Return whether tasks are missing because of a failure, not just a ``stop-first`` update."""
     if not rollout.is_in_progress or rollout.status.phase == Phase.FAILED:
@@ -359,12 +367,19 @@ def _are_tasks_missing_due_to_failure(
     return any(at and parse_seconds(at) > since for at in stopped_at)
 
 
-def time_when_hidden_crash_loop_is_over(rollout: ServiceRollout) -> float | None:
-    """Return when a crash loop that Swarm's short task history hides will count as over.
+def time_when_suspected_crash_loop_is_over(rollout: Assessment) -> float | None:
+    """Return when a crash loop that the tasks do not prove will count as over; None without one.
 
-    Two restarts in one slot count as a loop. The history no longer shows the earlier restart, so
-    its time is read from a label. Return None if there is no such loop.
+    Swarm's short task history may hide the loop. Two restarts in one slot then count as one, and
+    the time of the earlier restart is read from a label.
     """
+    service = rollout.service
+    if service.is_inconsistent or service.update_would_rerun:
+        return None
+    if rollout.health.loop or rollout.status.changes:
+        return None  # the loop itself, or the verdict on the rollout, says more
+    if loop := rollout.health.suspected_loop:
+        return loop.expires_at
     version = _version_to_label(rollout)
     if version is None:
         return None
@@ -377,33 +392,31 @@ def time_when_hidden_crash_loop_is_over(rollout: ServiceRollout) -> float | None
     return max((at for at in expiries if at > rollout.context.now), default=None)
 
 
-def record_restarts(rollouts: Iterable[ServiceRollout]) -> Iterator[Annotate]:
+def _record_restarts(rollout: Assessment) -> Iterator[Annotate]:
     """Yield label writes that record task restarts which Swarm's task history is too short for.
 
     Say that its limit is below 3, and `api` is in a crash loop. Each read then shows only one young
     task. The leader stores that task's creation time, so that every process recognises the next
     young task as a further restart. No version is blamed on this evidence.
     """
-    for rollout in rollouts:
-        service, version = rollout.service, _version_to_label(rollout)
-        if version is None or service.is_inconsistent:
-            continue
-        stored = _stored_restarts(rollout, version)
-        restarts = _with_new_restarts(stored, rollout)
-        if restarts != stored:
-            why = f"Swarm has replaced a task of {service.name}, and kept no history of it"
-            put = {RESTARTS + service.id: write_restarts(restarts)}
-            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+    service, version = rollout.service, _version_to_label(rollout)
+    if version is None or service.is_inconsistent:
+        return
+    stored = _stored_restarts(rollout, version)
+    restarts = _with_new_restarts(stored, rollout)
+    if restarts != stored:
+        why = f"Swarm has replaced a task of {service.name}, and kept no history of it"
+        yield put_label(version, RESTARTS + service.id, write_restarts(restarts), why)
 
 
-def _version_to_label(rollout: ServiceRollout) -> SecretVersion | None:
+def _version_to_label(rollout: Assessment) -> SecretVersion | None:
     """Return the version that stores a server's restarts; None without an unexplained restart."""
     if not (rollout.health.unexplained_restarts and rollout.service.is_server):
         return None
     return min(rollout.versions, key=lambda version: version.secret, default=None)
 
 
-def _stored_restarts(rollout: ServiceRollout, version: SecretVersion) -> Restarts:
+def _stored_restarts(rollout: Assessment, version: SecretVersion) -> Restarts:
     """Return the service's recent restarts since its latest update, as stored in a label."""
     service, context = rollout.service, rollout.context
     labels = context.swarm.secret_by_id[version.id].labels
@@ -415,7 +428,7 @@ def _stored_restarts(rollout: ServiceRollout, version: SecretVersion) -> Restart
     }
 
 
-def _with_new_restarts(stored: Restarts, rollout: ServiceRollout) -> Restarts:
+def _with_new_restarts(stored: Restarts, rollout: Assessment) -> Restarts:
     """Return the last two restart times of each slot, from the label and the present tasks."""
     restarts = dict(stored)
     for task in rollout.health.unexplained_restarts:

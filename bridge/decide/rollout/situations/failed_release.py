@@ -10,7 +10,10 @@ from math import inf
 
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import (
+    Assessment,
+    expiry_notice,
+)
 from bridge.decide.services.hung import is_paused_without_failure
 from bridge.model.advice.step import Shell, Steps
 from bridge.model.advice.table import USUAL_STEPS
@@ -22,7 +25,7 @@ from bridge.model.swarm.releases import FailedRelease, failed_release
 from bridge.model.text.times import parse_seconds
 
 
-def failed_release_of(rollout: ServiceRollout) -> FailedRelease | None:
+def failed_release_of(rollout: Assessment) -> FailedRelease | None:
     """Return the service's latest deploy if its new tasks fail while old ones run; else None.
 
     Swarm may also pause an update because a node was lost, or because a worker exited normally.
@@ -36,7 +39,7 @@ def failed_release_of(rollout: ServiceRollout) -> FailedRelease | None:
     return None if is_worker or is_paused_without_failure(service, observed) else release
 
 
-def hold_during_failed_release(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def hold_during_failed_release(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a change while somebody's deploy is failing, and the tasks from before it still run.
 
     Any update would resume that deploy, and replace the tasks that still work.
@@ -56,22 +59,21 @@ def hold_during_failed_release(rollout: ServiceRollout, binding: Binding) -> Hol
         return None
     name = rollout.service.name
     if is_exempt_from(Gate.FAILED_RELEASE, binding):
-        rollout.add_notice_if_expiry_overrides_hold(
-            binding, f"that resumes a failed release of {name}"
-        )
-        return None
-    if release.recovered_at < inf:
-        rollout.wake.append(release.recovered_at)
+        despite = f"that resumes a failed release of {name}"
+        return expiry_notice(binding, despite) if binding.is_expiring else None
     message = (
         f"the latest release of {name} has not stayed up, and an update would resume it; the former"
         f" release still runs {len(release.former)} of {rollout.service.desired_tasks} tasks"
     )
     return binding.make_hold(
-        Reason.RELEASE_FAILED, message, steps=_steps_for_failed_release(rollout)
+        Reason.RELEASE_FAILED,
+        message,
+        until=release.recovered_at if release.recovered_at < inf else None,
+        steps=_steps_for_failed_release(rollout),
     )
 
 
-def _was_retry_requested_since_update(rollout: ServiceRollout) -> bool:
+def _was_retry_requested_since_update(rollout: Assessment) -> bool:
     """Return whether an operator has run `retry` since the service's latest update.
 
     A request for any one of its secrets is enough, because all secrets share the next update.
@@ -83,7 +85,7 @@ def _was_retry_requested_since_update(rollout: ServiceRollout) -> bool:
 
 
 def _may_release_fail_because_of_secret(
-    rollout: ServiceRollout, release: FailedRelease, binding: Binding
+    rollout: Assessment, release: FailedRelease, binding: Binding
 ) -> bool:
     """Return whether this secret, rather than the new image or settings, may make new tasks fail.
 
@@ -101,7 +103,7 @@ def _may_release_fail_because_of_secret(
     return not version.is_rollout_complete
 
 
-def _steps_for_failed_release(rollout: ServiceRollout) -> Steps:
+def _steps_for_failed_release(rollout: Assessment) -> Steps:
     """Return the advice for a failed deploy that `docker service rollback` can no longer undo.
 
     If the service was updated or scaled after the deploy, its previous spec has the failed image

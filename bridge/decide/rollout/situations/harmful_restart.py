@@ -7,7 +7,7 @@ the service like any other update, and lost data weighs more than their delay.
 from collections.abc import Iterator
 
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import Assessment, expiry_notice
 from bridge.decide.services.restart_harm import (
     Harm,
     describe_harms,
@@ -20,19 +20,18 @@ from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Task
 
 
-def hold_if_restart_may_harm(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def hold_if_restart_may_harm(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a change that would restart a service which that may harm."""
     harms, name = _unapproved_harms(rollout, binding), rollout.service.name
     if not harms:
         return None
     if _does_expiry_override_hold(binding):
-        rollout.add_notice_if_expiry_overrides_hold(binding, "its restart may do harm")
-        return None
+        return expiry_notice(binding, "its restart may do harm")
     message = f"{name} is not restarted, since {describe_harms(name, harms)}"
     return binding.make_hold(Reason.RESTART_UNSAFE, message, steps=steps_against_harms(harms))
 
 
-def is_restart_held(rollout: ServiceRollout, binding: Binding) -> bool:
+def is_restart_held(rollout: Assessment, binding: Binding) -> bool:
     """Return whether a change is due, and ``hold_if_restart_may_harm`` holds it."""
     if binding.swap is None or _does_expiry_override_hold(binding):
         return False
@@ -45,7 +44,7 @@ def _does_expiry_override_hold(binding: Binding) -> bool:
     return binding.is_expiring and not (risks.seems_database or risks.seems_vault)
 
 
-def _unapproved_harms(rollout: ServiceRollout, binding: Binding) -> list[Harm]:
+def _unapproved_harms(rollout: Assessment, binding: Binding) -> list[Harm]:
     service, context = rollout.service, rollout.context
     harms = restart_harms(service, _changing_targets(binding), context.desired, context.swarm)
     if not harms:
@@ -75,7 +74,7 @@ def _changing_targets(binding: Binding) -> Iterator[str]:
         yield file.target or binding.name
 
 
-def _is_harmless_now(harm: Harm, rollout: ServiceRollout, binding: Binding) -> bool:
+def _is_harmless_now(harm: Harm, rollout: Assessment, binding: Binding) -> bool:
     tasks, service_id = _tasks_at_stake(rollout), rollout.service.id
     left = binding.current if binding.is_rollback else None
     if harm == Harm.KEEPS_FIRST_VALUE:
@@ -90,7 +89,7 @@ def _is_harmless_now(harm: Harm, rollout: ServiceRollout, binding: Binding) -> b
     return not tasks
 
 
-def _tasks_at_stake(rollout: ServiceRollout) -> list[Task]:
+def _tasks_at_stake(rollout: Assessment) -> list[Task]:
     """Return the tasks whose process runs, or is about to.
 
     A task that is not healthy yet counts: it may be a database that recovers its data, or a Vault

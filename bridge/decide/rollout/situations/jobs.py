@@ -18,7 +18,7 @@ from itertools import pairwise
 from bridge.decide.context import backoff_of
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import Assessment
 from bridge.model.advice.sentences import format_steps
 from bridge.model.advice.step import (
     Setting,
@@ -43,7 +43,7 @@ JOB_QUIET_PERIOD = 2.0
 """Seconds without a change after which Swarm is not about to create a further task of a job."""
 
 
-def hold_to_avoid_rerunning_job(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def hold_to_avoid_rerunning_job(rollout: Assessment, binding: Binding) -> Hold | None:
     """Return the hold that keeps an update from running a job again.
 
     Return None if the service is no job. Also return None if the job has finished, and the bridge
@@ -85,7 +85,7 @@ def hold_to_avoid_rerunning_job(rollout: ServiceRollout, binding: Binding) -> Ho
     return binding.make_hold(Reason.WOULD_RERUN, message, steps=steps)
 
 
-def _hold_during_first_run(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def _hold_during_first_run(rollout: Assessment, binding: Binding) -> Hold | None:
     """Leave a service that may be a job alone, until its run ends or outlasts ``rollout.timeout``.
 
     An ``on-failure`` migration looks like a server until it exits with 0. Its attempts after a
@@ -236,7 +236,7 @@ def replicas_before_scaling_to_zero(job: Service, swarm: SwarmView) -> int:
     return record.scaled_from if record else 0
 
 
-def update_to_start_forced_job(rollout: ServiceRollout) -> RollService | None:
+def update_to_start_forced_job(rollout: Assessment) -> RollService | None:
     """Return the update that gives a job its count back, if ``--force`` has reached it at 0.
 
     Return None if somebody else has scaled the job to 0, and while a failed update backs off.
@@ -274,3 +274,19 @@ def job_change_times(swarm: SwarmView) -> Iterator[tuple[str, float]]:
             yield service.id, swarm.history_of(service).changed_at
         elif _may_be_a_job(service):
             yield service.id, _run_began_at(swarm.history_of(service))
+
+
+def was_forced_in_vain(rollout: Assessment) -> bool:
+    """Return whether `--force` has reached a job at 0, and the bridge cannot give it a count back.
+
+    This applies only to a job that the bridge has updated while its count was 0.
+    """
+    job = rollout.service
+    if job.desired_tasks or not (job.is_job and job.is_scalable) or job.started_by_cronjob:
+        return False
+    record = rollout.context.swarm.latest_rollout_record(job)
+    if record is None or not record.untried or update_to_start_forced_job(rollout):
+        return False
+    # `rollout.on_finished_job` scales no job that was ever forced, so the force came afterwards.
+    forced_since = record.scaled_from and job.was_ever_forced and not job.scales_to_zero
+    return bool(job.last_write_forced or forced_since)

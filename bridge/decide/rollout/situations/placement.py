@@ -5,16 +5,18 @@ running task, and start no other. So `api` keeps its version, and the new versio
 without it.
 """
 
+from collections.abc import Iterator
+
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.service import ServiceRollout
+from bridge.decide.rollout.service import Assessment
 from bridge.model.cycle.conditions import Hold
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.placement import paused_nodes_skipped_by_update
 from bridge.model.swarm.service import ServiceMode
 
 
-def hold_if_no_node_takes_task(rollout: ServiceRollout, binding: Binding) -> Hold | None:
+def hold_if_no_node_takes_task(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a change while no node can take a new task.
 
     With ``stop-first``, the update would stop a running task without replacing it.
@@ -52,7 +54,7 @@ def _leaves_alias_for_baked_version(binding: Binding) -> bool:
     return binding.on_alias and has_run
 
 
-def has_no_node_to_try_version_on(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def has_no_node_to_try_version_on(rollout: Assessment, version: SecretVersion) -> bool:
     """Return whether the service cannot try a version, because no node takes a task with it."""
     service = rollout.service
     if rollout.context.swarm.why_unschedulable(service) is None:
@@ -64,15 +66,15 @@ def has_no_node_to_try_version_on(rollout: ServiceRollout, version: SecretVersio
     return not any(version.id in task.secret_ids for task in started)
 
 
-def is_untried_for_lack_of_node(rollout: ServiceRollout, version: SecretVersion) -> bool:
+def is_untried_for_lack_of_node(rollout: Assessment, version: SecretVersion) -> bool:
     """Return whether the service has never baked on a version, and has no node to try it on."""
     return not version.has_baked(rollout.service.id) and has_no_node_to_try_version_on(
         rollout, version
     )
 
 
-def hold_if_paused_nodes_keep_old_tasks(rollout: ServiceRollout) -> None:
-    """Add a hold if a global service still runs an old version of a secret on a paused node.
+def hold_if_paused_nodes_keep_old_tasks(rollout: Assessment) -> Iterator[Hold]:
+    """Yield a hold if a global service still runs an old version of a secret on a paused node.
 
     No update replaces a task on a paused node. Swarm does so only once the node is active again.
     """
@@ -84,23 +86,17 @@ def hold_if_paused_nodes_keep_old_tasks(rollout: ServiceRollout) -> None:
         wanted = frozenset({version.id})
         if no_node and paused_nodes_skipped_by_update(service, rollout.observed.tasks, wanted):
             message = f"{version.docker_name} cannot reach all its tasks ({no_node.why})"
-            binding = rollout.bindings[version.secret]
-            rollout.hold_rollout(binding.make_hold(Reason.CANNOT_BE_SCHEDULED, message))
+            yield rollout.bindings[version.secret].make_hold(Reason.CANNOT_BE_SCHEDULED, message)
 
 
-def report_down_for_lack_of_node(rollout: ServiceRollout) -> None:
-    """Report a service that has no task because no node can take one.
+def why_down_for_lack_of_node(rollout: Assessment) -> str | None:
+    """Return why no node takes a task, if the service has none for that reason alone.
 
     This applies even while somebody else's update, which cannot finish, is in progress.
     """
     service = rollout.service
     has_other_cause = rollout.status.changes or service.runs_to_completion or rollout.health.loop
     if has_other_cause or not rollout.status.lacks_tasks:
-        return
+        return None
     no_node = rollout.context.swarm.why_unschedulable(service)
-    if no_node is None or not no_node.unplaced:
-        return
-    message = f"it has no task, since Swarm cannot place one ({no_node.why})"
-    for name, findings in rollout.findings.items():
-        if rollout.top_failure_for_secret(name) or not findings:
-            rollout.report(name, State.DEGRADED, Reason.CANNOT_BE_SCHEDULED, message)
+    return no_node.why if no_node and no_node.unplaced else None

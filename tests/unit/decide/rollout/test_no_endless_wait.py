@@ -224,13 +224,13 @@ def test_a_suspect_that_replaces_an_expiring_credential_waits_for_nothing(other)
 
 @pytest.mark.parametrize("expiring", [False, True])
 def test_a_passed_hold_gets_a_notice_only_for_an_expiring_credential(expiring):
-    desired = desired_of("api")
+    desired = replace(desired_of("api"), max_services=0)
     world = world_of(document(2), versions("db", GOOD, {}), [service_of("api", "db_v1")])
     target = find_target(desired.secrets[0], desired.instance, world, Memory(), NOW)
     target = replace(target, urgent={"id-db_v1": "db_v1 expires"} if expiring else {})
     context = Context(desired, world, Memory(), NOW)
     (rollout,) = plan_rollouts([target], frozenset(), context).users["db"]
-    rollout.add_notice_if_expiry_overrides_hold(rollout.bindings["db"], "it is held")
+    assert bool(rollout.update) == expiring
     notices = [(notice.secret, notice.service, notice.reason) for notice in rollout.notices]
     assert notices == ([("db", "api", Reason.FORCED_BY_EXPIRY)] if expiring else [])
 

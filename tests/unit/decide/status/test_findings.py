@@ -6,6 +6,8 @@ import pytest
 
 from bridge.decide.cycle import decide_with_steps
 from bridge.decide.decision import Decision
+from bridge.decide.rollout.reporting.findings import findings_of as findings_on_service
+from bridge.decide.rollout.service import Fault
 from bridge.decide.status.findings import findings_of, non_rollout_findings
 from bridge.decide.status.status_row import ServiceOfSecret, StatusRow
 from bridge.model.configuration.desired import AskedBy
@@ -150,15 +152,16 @@ def test_a_hold_beside_the_rollout_is_ranked_by_its_step(step, held, ranks):
     assert [finding.rank for finding in reported] == ranks
 
 
-def test_each_worse_report_on_a_service_displaces_the_earlier_ones():
+def test_each_worse_fact_about_a_service_displaces_the_earlier_ones():
     (rollout,) = decided().services.users["db"]
+    rollout = replace(rollout, advancing=frozenset({"db"}))
+    assert top_ranked(findings_on_service(rollout, "db")).reason == Reason.ROLLING
     for state, reason in (
-        (State.SYNCED, Reason.UP_TO_DATE),
-        (State.ROLLING, Reason.ROLLING),
         (State.HELD, Reason.CANNOT_START),
         (State.DEGRADED, Reason.SERVICE_UNHEALTHY),
         (State.DEGRADED, Reason.CANNOT_BE_SCHEDULED),
         (State.DEGRADED, Reason.ROLL_FAILED),
     ):
-        rollout.report("db", state, reason)
-        assert top_ranked(rollout.findings["db"]).reason == reason
+        rollout = rollout.concluding([Fault("db", reason, "why", state == State.DEGRADED)])
+        shown = top_ranked(findings_on_service(rollout, "db"))
+        assert (shown.state, shown.reason) == (state, reason)

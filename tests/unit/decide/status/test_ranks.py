@@ -8,7 +8,6 @@ import pytest
 from rich.console import Console
 
 from bridge.decide.cycle import decide_with_steps
-from bridge.decide.rollout.service import RolloutOutlook, outlook_of
 from bridge.model.cycle.findings import StatusFinding, outranked_findings, top_ranked
 from bridge.model.cycle.memory import Memory, PendingConfirmation
 from bridge.model.cycle.ranks import Rank
@@ -88,34 +87,6 @@ def test_the_order_of_the_steps_does_not_matter():
             top_ranked(reported),
             *outranked_findings(reported, top_ranked(reported)),
         ] == findings
-
-
-FAILED = Rank.VERSION_FAILED, State.DEGRADED
-PROGRESS = Rank.PROGRESS, State.ROLLING
-BLOCKED = Rank.ROLLOUT_HELD, State.HELD
-
-
-@pytest.mark.parametrize(
-    ("findings", "outlook"),
-    [
-        ([(Rank.REMARK, State.SYNCED)], RolloutOutlook.AT_REST),
-        ([PROGRESS], RolloutOutlook.ADVANCING),
-        ([PROGRESS, FAILED], RolloutOutlook.STUCK),
-        ([PROGRESS, BLOCKED], RolloutOutlook.STUCK),
-        ([PROGRESS, (Rank.CHANGE_HELD, State.HELD)], RolloutOutlook.STUCK),
-        ([PROGRESS, (Rank.KEEPS_CRASHING, State.DEGRADED)], RolloutOutlook.ADVANCING),
-        ([FAILED, (Rank.UPDATE_SENT, State.ROLLING)], RolloutOutlook.ADVANCING),
-        ([FAILED, (Rank.CHANGE_HELD, State.ROLLING)], RolloutOutlook.ADVANCING),
-        ([FAILED, (Rank.CHANGE_HELD_WHILE_DOWN, State.ROLLING)], RolloutOutlook.STUCK),
-        ([BLOCKED, (Rank.CHANGE_HELD_WHILE_DOWN, State.ROLLING)], RolloutOutlook.ADVANCING),
-    ],
-)
-def test_the_outlook_follows_from_all_findings(findings, outlook):
-    for reported in (findings, findings[::-1]):
-        (rollout,) = decided_with().services.users["db"]
-        for rank, state in reported:
-            rollout.report("db", state, Reason.ROLLING, rank=rank)
-        assert outlook_of(rollout, "db") == outlook
 
 
 @pytest.mark.parametrize(

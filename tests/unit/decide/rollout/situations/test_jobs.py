@@ -1,5 +1,6 @@
 """``rollout.on_finished_job``: when a job is updated, and what its hold advises."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -146,8 +147,10 @@ def test_a_task_that_was_stopped_as_unhealthy_has_not_finished():
 
 
 def test_neither_a_stored_guess_nor_its_own_key_makes_an_on_failure_service_a_job():
-    guess = RollRecord(before=(), index=1, at=timestamp(NOW - 600), job=True)
-    labels = {RECORD: replace(guess, done=timestamp(NOW - 500)).write()}
+    # Releases up to 0.10.0 stored `job` and `up`.
+    guess = {"at": timestamp(NOW - 600), "done": timestamp(NOW - 500), "job": True, "up": 90}
+    labels = {RECORD: json.dumps(guess)}
+    assert RollRecord.read(labels[RECORD]).done == guess["done"]
     own_key = serial_rollout(services=(ServiceRule("migrate", None, True),))
     assert held(ON_FAILURE, own_key, labels=labels).state != State.SYNCED
     running = scene(replace(ON_FAILURE, completed=False), own_key, "running", labels=labels)

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.rollout.binding.damage import SpecDamage
+from bridge.decide.rollout.reporting.findings import findings_of
 from bridge.decide.rollout.situations.placement import (
     hold_if_no_node_takes_task,
     is_untried_for_lack_of_node,
@@ -100,7 +101,7 @@ def test_a_version_waits_for_a_service_that_may_still_give_a_verdict(newest, sta
 def test_nodes_are_blamed_only_for_a_server_without_any_task(fields, newest, tasks, is_reported):
     api = service_of("api", "db_v2", constraints=ON_PAUSED, **fields)
     tasks = [replace(task, secret_ids=api.secret_ids) for task in tasks]
-    findings = rollout_in(world_with(newest, [api], tasks)).findings["db"]
+    findings = findings_of(rollout_in(world_with(newest, [api], tasks)), "db")
     reported = {(finding.state, finding.reason) for finding in findings}
     assert ((State.DEGRADED, Reason.CANNOT_BE_SCHEDULED) in reported) == is_reported
 
@@ -111,7 +112,8 @@ def test_a_task_that_waits_during_a_rollout_degrades_no_other_secret():
     key = secret_of(1, name="key", labels=GOOD)
     world = world_with(record("api", "db_v1"), [api], [waiting], more=[key])
     desired = desired_of(secrets=[wanted("db", "api"), wanted("key", "api")])
-    assert rollout_in(world, desired).top_failure_for_secret("key") is None
+    findings = findings_of(rollout_in(world, desired), "key")
+    assert State.DEGRADED not in {finding.state for finding in findings}
 
 
 FULL = Unschedulable(why=TOO_LARGE, unplaced=True)
@@ -159,7 +161,7 @@ def test_swarm_skips_only_a_global_services_paused_nodes(kind, fields, is_skippe
 
 def test_a_global_service_gets_its_first_version():
     rollout = rollout_in(world_with(GOOD, [service_of("api", kind=ServiceMode.GLOBAL)]))
-    assert (len(rollout.ready), rollout.holds) == (1, [])
+    assert (len(rollout.ready), rollout.holds) == (1, ())
 
 
 def test_a_server_needs_a_node_even_before_it_has_a_task():

@@ -5,11 +5,12 @@ differs from the configuration. It is refused once Swarm rolls back one of its u
 is good, so nothing else would stop the retries.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain
+from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.judging.records import was_file_field_update_reverted
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.target import SecretTarget
@@ -18,6 +19,19 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import FIELDS
 from bridge.model.swarm.view import SwarmView
+
+
+def notices_on_files(binding: Binding) -> Iterator[Hold]:
+    """Yield the warnings about what the service's next update will do to a secret's files."""
+    files = binding.files
+    if files.changes and not binding.swap:
+        yield binding.make_hold(
+            Reason.FIELDS_CHANGED, f"{', '.join(files.changes)} with the next roll"
+        )
+    if files.shared and (files.changes or files.adds) and not binding.hold:
+        yield binding.make_hold(Reason.FIELDS_SHARED, files.shared)
+    if binding.templating_warning:
+        yield binding.make_hold(Reason.TEMPLATING_ENDS, binding.templating_warning)
 
 
 def pending_requests_to_apply_file_fields(
