@@ -140,7 +140,12 @@ def test_later_grants_follow_and_dropped_objects_stop_nothing(shop, issue, allow
     shop.execute(*(f"create table `{DATABASE}`.{name} ({odd} int)" for name in (odd, unquotable)))
     grants = (f"insert ({odd}), delete on {odd}", f"insert on {unquotable}")
     shop.add_user("app", *_OF_WRITER, "execute on function total", *grants)
-    assert unquotable in shop.script("setup", options="--user app")
+    assert unquotable in shop.script("setup", "--dry-run", options="--user app")
+    assert f"INSERT on `{DATABASE}`.{unquotable}" in shop.script(
+        "setup", code=3, options="--user app"
+    )
+    shop.execute(f"revoke insert on `{DATABASE}`.{unquotable} from app")
+    shop.script("setup", options="--user app")
     live, _ = issue()
     assert shop.allowed(live, [f"insert into {odd} values (1)"])
 
@@ -159,6 +164,21 @@ def test_later_grants_follow_and_dropped_objects_stop_nothing(shop, issue, allow
     shop.execute(use, f"drop table {odd}", "drop function total")
     shop.execute(use, "alter table prices rename column id to code")
     assert shop.allowed(issue()[0], [_DELETE])
+
+
+def test_the_proof_fails_until_a_client_can_pass_on_the_data(shop, issue, allowed):
+    shop.add_user("app", "select on *", "select on other.*")
+    shop.add_user("master", "all on *.*")
+    shop.execute("grant grant option on *.* to master", "revoke select on *.* from master")
+    for target in ("mysql", "performance_schema", f"`{DATABASE}`", f"`{DATABASE}_vault`"):
+        shop.execute(f"grant select on {target}.* to master with grant option")
+    administrator = shop.client
+    shop.client += " --user=master"
+    assert "cannot grant it" in shop.script("setup", "--dry-run", options="--user app")
+    assert "may use:\n  SELECT on `other`" in shop.script("setup", code=3, options="--user app")
+    shop.client = administrator
+    shop.script("setup", options="--user app")
+    assert allowed(issue()[0]) == _READS | {_ELSEWHERE}
 
 
 def test_the_proof_lists_a_lost_right_and_fails_on_a_gained_one(shop, vault):

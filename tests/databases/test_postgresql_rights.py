@@ -11,6 +11,7 @@ pytestmark = pytest.mark.parametrize("shop", ["postgresql"], indirect=True)
 weekly = pytest.mark.backends
 
 _ROLE = f"database/roles/{DATABASE}"
+_ACTS = f'alter role member set role "{USER}"'
 _RIGHTS = f"""
 create schema "Other, s" create table rates (id int, margin int);
 grant usage on schema "Other, s" to "{USER}", writer;
@@ -144,6 +145,66 @@ def test_the_proof_fails_on_a_gained_right(shop, vault):
     added = 'GRANT pg_read_all_data TO "{{name}}"'
     vault.put(_ROLE, creation_statements=[*vault.get(_ROLE)["creation_statements"], added])
     assert "public.wages" in shop.script("setup", code=3)
+
+
+def _add_member(shop, statement):
+    shop.execute(f"""create user member password '{shop.password}' in role "{USER}"; {statement}""")
+    shop.serve(("member", shop.password))
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        pytest.param(f'{_ACTS}; alter role "{USER}" createdb', marks=pytest.mark.delivery),
+        pytest.param(f'{_ACTS}; alter role "{USER}" superuser', marks=weekly),
+        pytest.param(
+            f'alter role member noinherit; alter database "{DATABASE}" set role "{USER}";'
+            "alter role postgres set role none",
+            marks=weekly,
+        ),
+    ],
+    ids=["createdb", "superuser", "by the database"],
+)
+def test_a_member_is_refused_in_favour_of_the_role_that_it_acts_as(shop, issue, statement):
+    _add_member(shop, statement)
+    accounts = shop.accounts()
+    for flags in ("--dry-run", ""):
+        output = shop.script("setup", flags, code=3, options="--user member")
+    assert shop.accounts() == accounts
+    shop.script("setup", options=re.search(r"--user [\w-]+", output)[0])
+    shop.serve(issue()[0])
+    shop.serve(("member", shop.password))
+
+
+@weekly
+def test_a_member_of_a_plain_role_passes_on_that_it_acts_as_it(shop, issue):
+    _add_member(shop, f"{_ACTS}; alter role member noinherit")
+    assert "may use no table" not in shop.script("setup", options="--user member")
+    shop.serve(issue()[0])
+
+
+@weekly
+@pytest.mark.parametrize("attribute", ["createdb", "superuser"])
+def test_the_proof_fails_until_the_tables_can_be_used(shop, issue, attribute):
+    _add_member(shop, f'alter role "{USER}" {attribute}')
+    stays = shop.script("setup", "--dry-run", options="--user member")
+    assert re.search(f'the (membership in|use of the tables of) "{USER}"', stays)
+    for _ in ("first run", "second run"):
+        output = shop.script("setup", code=3, options="--user member")
+        assert "public.orders: DELETE, INSERT, SELECT, UPDATE" in output
+        shop.sh(f"vault read {_ROLE}", code=2)
+
+    group = re.search(r"grant it to (\S+),", output)[1]
+    for kind in ("tables", "sequences"):
+        shop.execute(f'grant all on all {kind} in schema public to "{group}"')
+    shop.script("setup", options="--user member")
+    shop.serve(issue()[0])
+
+
+@weekly
+def test_no_read_is_claimed_without_a_table(shop):
+    shop.execute("drop schema public cascade; create schema public")
+    assert "logs in, by password" in shop.script("setup")
 
 
 @weekly

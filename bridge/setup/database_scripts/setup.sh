@@ -214,7 +214,7 @@ prove_login() {
     if grep -q '^proof:in' "$work/wrong"; then
       unproved_login="At @address@, the server lets the client in with any password."
     else
-      echo "  $login logs in and reads, by password at @address@" >&2
+      echo "  $login $session_proves, by password at @address@" >&2
     fi
     return
   fi
@@ -229,15 +229,16 @@ prove_login() {
   revoked='it is gone or locked; no open session was tested'
 }
 
-# compare_rights starts each line with "gained", "lost", "unknown", or "wider" for a gained right
-# that the application may use by now.
+# compare_rights starts each line with "gained", "lost", "unknown", "wider" for a gained right that
+# the application may use by now, or "denied" for a lost right to read, write or call something.
 rights() { sed -n "s/^$1 //p" "$work/rights"; }
 prove_rights() {
   compare_rights >"$work/rights"
   [ -s "$work/rights" ] || echo "  $login has the same rights in @database@ as @user@" >&2
   rights unknown | sed 's/^/  rights not compared: /' >&2
-  [ -n "$(rights gained)" ] || return 0
-  print_list "Vault's users would have these rights, which @user@ lacks:" rights gained >&2
+  [ -n "$(rights gained)$(rights denied)" ] || return 0
+  print_if_any "Vault's users would have these rights, which @user@ lacks:" rights gained >&2
+  print_if_any "Vault's users would be denied what @user@ may use:" rights denied >&2
   if [ -z "$role_connection" ]; then  # nobody uses the role yet, and nobody should
     vault lease revoke -sync "$proof_lease" >/dev/null
     proof_lease=''
@@ -255,6 +256,7 @@ prove() {
     refuse "Vault's credential has a quote or a backslash: remove them from its password policy." ;;
   esac
   prove_rights
+  session_proves='logs in and reads'
   prepare_read
   unproved_login='' revoked='its open session is unusable, and its login is refused'
   prove_login

@@ -233,7 +233,10 @@ compare_rights() {
     describe 'wider ' "$copy_anew" <"$work/extra"
   fi
   apply beyond of_login passing | describe 'lost ' "nothing, if that is meant or the object is gone; otherwise, $copy_anew"
-  where judged 'reason != ""' | apply beyond of_login - | describe 'lost '  # list_stays has their remedies
+  uses_data='reason != "administrative" && right ~ /^(SELECT|INSERT|UPDATE|DELETE|EXECUTE)( [(]|$)/'
+  where judged "reason != \"\" && $uses_data" | apply beyond of_login - |
+    describe 'denied ' "follow its remedy in the dry run, or revoke it from @user@ if the application does not need it"
+  where judged "reason != \"\" && !($uses_data)" | apply beyond of_login - | describe 'lost '  # list_stays has their remedies
 }
 
 prepare_read() {

@@ -15,6 +15,12 @@ SELECT format('Neither @user@ nor @owner@ owns a table here. After a restore, le
   string_agg(DISTINCT pg_get_userbyid(relowner), ', '))
 FROM :tables WHERE :'way' = 'move' AND NOT :'super' HAVING NOT bool_or(relowner IN (:old, :owner));
 
+-- Vault's users get the setting role only from a user that they act as.
+SELECT format('The sessions of @user@ act as %1$I, which Vault''s users would not. Print the script with --user %1$s.'
+  ' It copies the settings of that role, so first give it those of @user@ that the application needs.', pg_get_userbyid(:session_role))
+WHERE NOT :is_repair AND :session_role NOT IN (:present, :owner) AND pg_has_role(:present, :session_role, 'MEMBER')
+  AND NOT (:'way' = 'act' AND EXISTS (SELECT FROM :settings WHERE setrole = :present AND key = 'role'));
+
 -- A dump names an owner's own rights only if it has given some up. Other grants show another owner.
 SELECT format('%I owns all tables, as after a restore without owners, but the application has only grants on %s, and would gain DROP.'
   ' If the application owns no table, print the script with another --name. After a restore, first give it its own objects,'

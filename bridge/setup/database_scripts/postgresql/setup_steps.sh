@@ -410,13 +410,16 @@ outdated_fields() {
 rights_against_before() {  # rights_against_before ROLE WORD_FOR_A_GAIN
   subject=$1
   surveyed rights_statements >"$work/after"
-  awk -F '\t' -v gained="$2" -v remedy="revoke it from $group, or remove it from the creation_statements of $mount/roles/$name" '
-    NR == FNR { had[$1, $2] = $3; next }
+  awk -F '\t' -v gained="$2" -v revoke="revoke it from $group, or remove it from the creation_statements of $mount/roles/$name" \
+    -v grant="grant it to $group, or take it from @user@ if the application does not need it" '
+    NR == FNR { had[$1, $2] = $3; loss[$1, $2] = $4; next }
     ($1, $2) in had && had[$1, $2] != $3 {
-      key = ($3 == "t" ? gained : "lost") " " $1
+      verdict = $3 == "t" ? gained : loss[$1, $2]
+      key = verdict " " $1
       list[key] = list[key] ", " $2
+      if (verdict != "lost") remedy[key] = " => " (verdict == "denied" ? grant : revoke)
     }
-    END { for (key in list) print key ":" substr(list[key], 2) (key ~ /^lost/ ? "" : " => " remedy) }
+    END { for (key in list) print key ":" substr(list[key], 2) remedy[key] }
   ' "$work/before" "$work/after" >"$work/differences"
   sort "$work/differences"
 }
@@ -442,6 +445,7 @@ prepare_read() {
     AND has_schema_privilege(reader, relnamespace, 'USAGE')
     AND NOT EXISTS (SELECT FROM pg_locks WHERE relation = tables.oid AND mode = 'AccessExclusiveLock')
   LIMIT 1;")
+  [ -n "$read_query" ] || session_proves='logs in'
 }
 
 session() {

@@ -33,6 +33,10 @@ SELECT format('Before the other statements of that migration, run SET ROLE %I; o
     format('only if migrations log in as %s: give that --user a role too, with another --name', relowner::regrole)
   FROM :tables WHERE :'way' = 'move' AND relowner NOT IN (:old, :owner)
 
+  UNION SELECT format('the use of the tables of %s, as far as @user@ has it from being an administrator or a member of one', relowner::regrole),
+    format('grant %I the rights on them that the application needs', :'group')
+  FROM :tables WHERE :'administrator' AND relowner NOT IN (:old, :owner)
+
   UNION SELECT 'GRANT ... TO "@user@" in a later migration of another owner', format('write TO "@user@", %I', :'group')
   FROM :tables WHERE :'way' <> 'act' AND :present <> 0 AND relowner NOT IN (:old, :owner)
 

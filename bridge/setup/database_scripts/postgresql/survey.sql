@@ -44,6 +44,10 @@ FROM pg_roles, coalesce(rolsuper OR rolcreaterole
   OR rolname ~ '^pg_.*_server_|^(rds_superuser|cloudsqlsuperuser|azure_pg_admin)$') AS administers
 WHERE pg_has_role(:present, oid, 'MEMBER') \gset
 
+-- A session acts as another role where the user or the database has the setting role.
+SELECT coalesce((SELECT to_regrole(quote_ident(value))::oid FROM :settings WHERE setrole IN (0, :present) AND key = 'role'
+  ORDER BY setrole DESC LIMIT 1), :present) AS session_role \gset
+
 -- Releases up to 0.5.0 gave the group no label. The rights of a retired user may be out of date,
 -- and are not copied again.
 SELECT :owner <> 0 AND coalesce(shobj_description(:owner, 'pg_authid'), '') !~ '^The users that Vault' AS unlabelled,

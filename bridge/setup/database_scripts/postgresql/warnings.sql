@@ -5,4 +5,4 @@ WHERE current_setting('password_encryption') = 'md5';
 
 SELECT '@user@ may use no table of @database@, and so neither may Vault''s users'
   ' => check --user; after a restore, load the grants too'
-FROM :tables WHERE :'way' <> 'move' HAVING NOT bool_or(has_any_column_privilege(:present, oid, 'SELECT, INSERT, UPDATE'));
+FROM :tables WHERE :'way' <> 'move' HAVING NOT bool_or(has_any_column_privilege(:session_role, oid, 'SELECT, INSERT, UPDATE'));
