@@ -5,14 +5,17 @@ Each one is either followed or named as ignored. ``vault`` reads only ``VAULT_X`
 with the address decides which of the two commands is imitated.
 """
 
+import json
 import os
+import re
 from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from bridge.errors import ConfigError, ConfigProblem
+from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
 from bridge.keys.locations import (
     proxy_url,
     resolve_path_in_folder,
@@ -45,10 +48,13 @@ _UNSUPPORTED = {
     "CLIENT_CERT_BYTES": ("cert_file", "put the certificate into a file, and name that"),
     "CLIENT_KEY_BYTES": ("key_file", "put the key into a file, and name that"),
     "SRV_LOOKUP": ("", "give the host and port in the address"),
-    "HEADERS": ("", "no further header is sent, so let a proxy add it"),
+    "HEADERS": (
+        "",
+        "only `wait`, `list` and `adopt --copy` send it, and only where its token would go",
+    ),
     "MFA": ("", "no MFA credential is sent"),
 }
-"""Variables that no command follows, each with the key that replaces it and the remedy."""
+"""Variables that the bridge does not follow, each with the key that replaces it and the remedy."""
 
 _OFF = frozenset(("", "0", "f", "false"))
 
@@ -108,6 +114,12 @@ class VaultVariables:
         return next((variable for variable in candidates if self.environ.get(variable)), None)
 
     @property
+    def headers_variable(self) -> str:
+        """The name of the variable with further headers, such as those for an access proxy."""
+        is_of_bao = self.tool == "bao" and "BAO_HEADERS" in self.environ
+        return "BAO_HEADERS" if is_of_bao else "VAULT_HEADERS"
+
+    @property
     def settings(self) -> dict[str, str]:
         """The values of the keys below ``vault`` that a variable sets."""
         variables = {key: self.variable_for(key) for key in _SETTINGS}
@@ -125,6 +137,7 @@ class VaultVariables:
 
         Args:
             answered: The keys that an option or the configuration sets, which overrides a variable.
+                Also the name of a variable that only this command follows.
         """
         if self.unused_address and "address" not in answered:
             yield f"${self.unused_address} is ignored: ${self.variable_for('address')} is set"
@@ -134,7 +147,7 @@ class VaultVariables:
         for name, (key, remedy) in _UNSUPPORTED.items():
             for variable in (f"VAULT_{name}", f"BAO_{name}"):
                 is_on = self.environ.get(variable, "").lower() not in _OFF
-                if is_on and key not in answered:
+                if is_on and key not in answered and variable not in answered:
                     yield f"${variable} is ignored: {remedy}"
 
     def _warnings_for_other_cli_variables(self, names: tuple[str, ...]) -> Iterator[str]:
@@ -171,6 +184,24 @@ def vault_from_environment(environ: Mapping[str, str]) -> VaultSettings:
         raise ConfigError(tuple(problems))
     return VaultSettings(auth=TokenFile(os.devnull), **values)
 
+
+def headers_from_environment(variables: VaultVariables) -> tuple[tuple[str, str], ...]:
+    """Return the further headers that ``vault`` or ``bao`` would send. Raises ``ConfigError``."""
+    variable = variables.headers_variable
+    with suppress(*PARSE_ERRORS):
+        headers = json.loads(variables.environ.get(variable) or "{}").items()
+        if all(_HEADER_NAME.fullmatch(name) and _ASCII.fullmatch(text) for name, text in headers):
+            return tuple((name, text.strip()) for name, text in headers)
+    # The values are credentials, so the message quotes none.
+    message = (
+        'a JSON object is needed, such as {"Access-Key": "..."}, with printable ASCII strings as'
+        " values, and no name that begins with X-Vault-"
+    )
+    raise ConfigError((ConfigProblem(f"${variable}", 0, "", message),))
+
+
+_HEADER_NAME = re.compile(r"(?!x-vault-)[\w!#$%&'*+.^`|~-]+", re.ASCII | re.IGNORECASE)
+_ASCII = re.compile(r"[ -~]*")
 
 _READERS: dict[str, Callable[[str], str]] = {
     "address": vault_address,

@@ -4,6 +4,7 @@ import re
 import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -13,6 +14,7 @@ from bridge.errors import LoginRefused, VaultUnreachable
 from bridge.keys.vault_variables import (
     VaultVariables,
     has_bao_token,
+    headers_from_environment,
     vault_from_environment,
     warning_if_http_proxy_is_ignored,
 )
@@ -33,11 +35,11 @@ def open_vault_with_user_token(environ: Mapping[str, str]) -> Iterator[Vault]:
     address_variable = variables.variable_for("address")
     if address_variable is None:
         raise click.UsageError(with_sudo_hint("set $VAULT_ADDR to Vault's address", environ))
-    settings = vault_from_environment(environ)
+    settings = replace(vault_from_environment(environ), headers=headers_from_environment(variables))
     for message in filter(
         None,
         (
-            *variables.ignored_variable_warnings(),
+            *variables.ignored_variable_warnings(answered=[variables.headers_variable]),
             warning_if_http_proxy_is_ignored(variables, settings.address),
         ),
     ):

@@ -126,6 +126,7 @@ class VaultSettings:
         cert_file, key_file: PEM files of a client certificate; empty for none.
         tls_server_name: Sent and verified instead of the address's host.
         proxy: URL of an outbound HTTP proxy, which may contain a password.
+        headers: Names and values of further headers, which may be credentials.
         write_timeout: Seconds to wait for the answer to a write.
         max_rps: Maximum requests per second.
         max_connections: Maximum concurrent connections for polling.
@@ -144,6 +145,7 @@ class VaultSettings:
     key_file: str = ""
     tls_server_name: str = ""
     proxy: str = field(default="", repr=False)
+    headers: tuple[tuple[str, str], ...] = field(default=(), repr=False)
     write_timeout: float = 95.0
     max_rps: float = 50.0
     max_connections: int = 4

@@ -33,7 +33,7 @@ def base_url(settings: VaultSettings) -> str:
 
 def open_session(settings: VaultSettings) -> requests.Session:
     """Return a session that ignores the environment. Reads the PEM files; raises ``OSError``."""
-    session = _Session(base_url(settings))
+    session = _Session(base_url(settings), settings.headers)
     if settings.address.startswith(_UNIX):
         path = settings.address.removeprefix(_UNIX)
         session.mount("http://", SocketAdapter(partial(_open_unix_socket, path)))
@@ -125,8 +125,9 @@ _DIAGNOSES = (
 class _Session(requests.Session):
     """Prepares the common part of all requests once, which saves much of the CPU of a read."""
 
-    def __init__(self, base: str) -> None:
+    def __init__(self, base: str, headers: tuple[tuple[str, str], ...]) -> None:
         super().__init__()
+        self.headers.update(headers)
         self.trust_env = False
         self._base = f"{base.rstrip('/')}/"
         self._template = self.prepare_request(requests.Request("GET", self._base))

@@ -23,7 +23,7 @@ FOLLOWED = [
     ({"ADDR": "", "AGENT_ADDR": OTHER}, "address", OTHER),
 ]
 IGNORED = ["SKIP_VERIFY", "CACERT_BYTES", "CLIENT_CERT_BYTES", "CLIENT_KEY_BYTES"]
-IGNORED += ["SRV_LOOKUP", "HEADERS", "MFA"]
+IGNORED += ["SRV_LOOKUP", "MFA"]
 
 
 @pytest.fixture
@@ -73,11 +73,13 @@ def test_a_variable_is_followed(config, init, prefix, variables, key, value):
 @pytest.mark.parametrize("prefix", ["VAULT", "BAO"])
 def test_the_other_variables_are_named(config, init, capsys, prefix):
     environ = _with_prefix(prefix, dict.fromkeys([*IGNORED, "TOKEN"], "canary"))
+    environ[f"{prefix}_HEADERS"] = '{"Access": "canary"}'
     with open_vault_with_user_token(environ):
         of_wait = capsys.readouterr().err
     of_policy = CliRunner().invoke(cli, ["-c", config(), "policy"], env=environ).stderr
     for output in (of_wait, of_policy, init(environ)[1].stderr):
         assert [name for name in IGNORED if f"${prefix}_{name} " in output] == IGNORED
+        assert (f"${prefix}_HEADERS " in output) == (output is not of_wait)
         assert "canary" not in output
 
 

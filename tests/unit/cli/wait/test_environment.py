@@ -4,7 +4,7 @@ import click
 import pytest
 
 from bridge.cli.wait.environment import find_token, open_vault_with_user_token
-from bridge.errors import LoginRefused
+from bridge.errors import ConfigError, LoginRefused
 from tests.support.answers import Reply, answers
 
 TOKEN = Reply(200, {"data": {"ttl": 0}})
@@ -94,3 +94,37 @@ def test_a_missing_address_or_token_is_blamed_on_sudo(tmp_path, user):
         find_token(environ)
     for error in (no_address, no_token):
         assert ("sudo -E" in str(error.value)) == bool(user)
+
+
+@pytest.mark.parametrize(
+    ("address", "variable", "is_sent"),
+    [
+        ("VAULT_ADDR", "VAULT_HEADERS", True),
+        ("BAO_ADDR", "BAO_HEADERS", True),
+        ("BAO_ADDR", "VAULT_HEADERS", True),
+        ("VAULT_ADDR", "BAO_HEADERS", False),
+    ],
+)
+def test_headers_for_an_access_proxy_go_where_a_token_would(capsys, address, variable, is_sent):
+    with answers() as proxy:
+        proxy.reply = lambda _: TOKEN
+        environ = {address: proxy.address, "VAULT_TOKEN": "t", variable: '{"Access-Key": "k "}'}
+        with open_vault_with_user_token(environ) as vault:
+            vault.session.token()
+        assert proxy.requests[0].headers.get("Access-Key") == ("k" if is_sent else None)
+    assert (f"${variable} is ignored" in capsys.readouterr().err) != is_sent
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        *("Access: canary", '["canary"]', '{"canary": 1}', '{"a b": "canary"}'),
+        *('{"A": "canary\\nB: c"}', '{"A": "canary\u20ac"}', '{"x-vault-token": "canary"}'),
+    ],
+)
+def test_unusable_headers_are_refused_and_not_quoted(text):
+    environ = {"VAULT_ADDR": "http://127.0.0.1:1", "VAULT_TOKEN": "t", "VAULT_HEADERS": text}
+    with pytest.raises(ConfigError) as refusal, open_vault_with_user_token(environ):
+        pass
+    assert "$VAULT_HEADERS" in str(refusal.value)
+    assert "canary" not in str(refusal.value)
