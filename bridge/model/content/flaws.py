@@ -32,6 +32,10 @@ class DamageSign(Enum):
     SHARED_LINE = "has spaces or other text before a PEM block, or text after it, on the same line"
     SPELLED_OUT = "has a PEM block in single characters, as from a loop or a `join` over a text"
     REFORMATTED = "has a PEM block that is indented, or whose line breaks were changed"
+    BYTE_ORDER_MARK = (
+        "has a byte order mark before a PEM block, which programs in Go then skip (save it as UTF-8"
+        " without that mark)"
+    )
     REFUSED_BY_SSH = (
         "has an OpenSSH key that ssh refuses: it must begin the file, have no CRLF, and end with a"
         " newline (write it as `FIELD=@file`, since `$(cat file)` drops that newline)"

@@ -3,6 +3,7 @@
 Import lazily: ``cryptography`` is slow.
 """
 
+import re
 import warnings
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -11,10 +12,22 @@ from hashlib import sha256
 
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 
 from bridge.model.content.pem import CERTIFICATES, PRIVATE_KEYS, Block, loadable_kinds
 from bridge.model.content.public_keys import FileKeys
+
+# PKCS#1 in version 1, by itself or after the 26 bytes with which PKCS#8 wraps it.
+_RSA_WITH_MORE_PRIMES = re.compile(
+    rb"(?:.{26})?\x30\x82..\x02\x01\x01\x02\x82(?P<modulus_length>..)", re.DOTALL
+)
+# PKCS#8 with the choice `both`, which is OpenSSL's default.
+_ML_DSA_WITH_SEED_AND_EXPANSION = re.compile(
+    rb"\x30\x82..(?P<algorithm>\x02\x01\x00\x30\x0b\x06\x09\x60\x86\x48\x01\x65\x03\x04\x03.)"
+    rb"\x04\x82..\x30\x82..\x04\x20(?P<seed>.{32})",
+    re.DOTALL,
+)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -28,8 +41,9 @@ class _Certificate:
 
 def keys_in_file(blocks: Sequence[Block], *, are_bare: bool) -> FileKeys:
     """Return the public keys of a file's private keys, and of the certificates that it presents."""
-    certificates, private_keys = _certificates_in(blocks), _private_keys_in(blocks)
-    if are_bare:
+    certificates = _certificates_in(blocks)
+    private_keys = _private_keys_in(blocks, only_first=are_bare)
+    if are_bare:  # OpenSSL and Go take the first of each
         presented = [c for c in certificates if c.is_first_in_file]
     else:  # the order of fields, as in JSON, means nothing
         presented = [c for c in certificates if not c.is_authority or c.public_key in private_keys]
@@ -80,17 +94,27 @@ def _certificates_in(blocks: Sequence[Block]) -> list[_Certificate]:
     return certificates
 
 
-def _private_keys_in(blocks: Sequence[Block]) -> list[str]:
+def _private_keys_in(blocks: Sequence[Block], *, only_first: bool = False) -> list[str]:
     """Return the public key of each private key that is neither encrypted, damaged nor unknown."""
     public_keys = []
-    for block in (b for b in blocks if b.label in PRIVATE_KEYS):
+    key_blocks = [b for b in blocks if b.label in PRIVATE_KEYS]
+    for block in key_blocks[:1] if only_first else key_blocks:
         with suppress(Exception), warnings.catch_warnings(action="ignore"):  # as above
-            # Testing the primes takes up to seconds, and nothing is signed with this key.
-            key = serialization.load_der_private_key(
-                block.der or b"", None, unsafe_skip_rsa_key_validation=True
-            )
-            public_keys.append(_digest_of(key.public_key()))
+            public_keys.append(_digest_of(_public_key_of(block.der or b"")))
     return public_keys
+
+
+def _public_key_of(der: bytes) -> PublicKeyTypes:
+    """Return a private key's public key, also in two forms that the library cannot load."""
+    if match := _RSA_WITH_MORE_PRIMES.match(der):
+        end = match.end() + int.from_bytes(match["modulus_length"])
+        modulus, exponent = der[match.end() : end], der[end + 2 : end + 2 + der[end + 1]]
+        return rsa.RSAPublicNumbers(int.from_bytes(exponent), int.from_bytes(modulus)).public_key()
+    if match := _ML_DSA_WITH_SEED_AND_EXPANSION.match(der):
+        der = b"\x30\x34%b\x04\x22\x80\x20%b" % match.group("algorithm", "seed")  # the seed alone
+    # Testing the primes takes up to seconds, and nothing is signed with this key.
+    key = serialization.load_der_private_key(der, None, unsafe_skip_rsa_key_validation=True)
+    return key.public_key()
 
 
 def _digest_of(key: PublicKeyTypes) -> str:

@@ -1,9 +1,9 @@
 """Finds the PEM blocks in a file, and says which of them cannot be read.
 
 A *PEM file* begins with a block, or with the text that OpenSSL prints before one. It is held to
-what OpenSSL reads, or for an OpenSSH key to what ssh reads. In any other file the blocks are
-*embedded*, as in JSON, YAML or dotenv. These formats escape, indent and fold text in many ways, so
-an embedded block in an unknown spelling passes. So do unknown types, such as PGP's.
+what both OpenSSL and Go read, or for an OpenSSH key to what ssh reads. In any other file the blocks
+are *embedded*, as in JSON, YAML or dotenv. These formats escape, indent and fold text in many ways,
+so an embedded block in an unknown spelling passes. So do unknown types, such as PGP's.
 """
 
 import re
@@ -36,6 +36,7 @@ _BOM = b"\xef\xbb\xbf"
 _SPACE = bytes(range(ord(" ") + 1))  # OpenSSL strips all of these from the end of a line
 _SHORTEST_BODY = 40
 _NEAR = 200
+_CLOSING = {b">": b"</", b'"': b'"', b"'": b"'", b"\\": b""}
 
 _MARKER = re.compile(
     rb"(BEGIN|END) (%b)(?! ?[A-Z0-9])"
@@ -102,10 +103,11 @@ def read_blocks(data: bytes) -> list[Block]:
 def has_bare_blocks(data: bytes) -> bool:
     """Return whether a file may be meant for OpenSSL, which skips lines of text before a block.
 
-    After a tag, a quotation mark or a backslash, the block is a value in another format.
+    Between tags or quotation marks, or after a backslash, the block is a value in another format.
     """
     before = _COMMENT.sub(b"#", data).partition(_DASHES + b"BEGIN ")[0]
-    is_value = before.rstrip().endswith((b">", b'"', b"'", b"\\"))
+    closing = _CLOSING.get(before.rstrip()[-1:])
+    is_value = closing is not None and closing in data.rpartition(_DASHES)[2]
     return _begins_with_block(data) or (before.endswith(b"\n") and not is_value)
 
 
@@ -157,7 +159,8 @@ def _read_block(begin: re.Match[bytes], end: re.Match[bytes], *, is_pem_file: bo
     data, label = begin.string, begin[2]
     body = data[begin.end() + len(_DASHES) : end.start() - len(_DASHES)]
     start, stop = begin.start() - len(_DASHES), end.end() + len(_DASHES)
-    before = data[max(start - _NEAR, 0) : start].rpartition(b"\n")[2].removeprefix(_BOM)
+    line_start = data[max(start - _NEAR, 0) : start].rpartition(b"\n")[2]
+    before = line_start.removeprefix(_BOM)
     after = data[stop : stop + _NEAR].partition(b"\n")[0]
     unescaped = _ESCAPE.sub(_unescape, body)
     has_own_lines = not before and body.startswith((b"\n", b"\r\n")) and _FULL_LINE.search(body)
@@ -173,10 +176,14 @@ def _read_block(begin: re.Match[bytes], end: re.Match[bytes], *, is_pem_file: bo
 
     if _runs_into_next_block(body, after):
         return Block(label, der, DamageSign.JOINED)
-    sign = _damage_to_lines(before, body, after)
-    if label == _OPENSSH_KEY and not (sign or _OPENSSH_FILE.match(data)):
-        sign = DamageSign.REFUSED_BY_SSH
-    return Block(label, der, sign if is_pem_file else None, has_intact_lines=sign is None)
+    if label == _OPENSSH_KEY:
+        sign = _damage_to_openssh_lines(data, before, body, after)
+    else:
+        sign = _damage_to_lines(before, body, after)
+    has_intact_lines = sign is None
+    if has_intact_lines and line_start == _BOM:
+        sign = DamageSign.BYTE_ORDER_MARK
+    return Block(label, der, sign if is_pem_file else None, has_intact_lines)
 
 
 def _unescape(match: re.Match[bytes]) -> bytes:
@@ -217,6 +224,15 @@ def _damage_to_lines(before: bytes, body: bytes, after: bytes) -> DamageSign | N
     if not all(line.strip() for line in lines[1:]):
         return DamageSign.UNREADABLE  # OpenSSL takes what precedes an empty line for headers
     return DamageSign.REFORMATTED if last else None
+
+
+def _damage_to_openssh_lines(
+    file: bytes, before: bytes, body: bytes, after: bytes
+) -> DamageSign | None:
+    """Return why ssh would not read a key whose base64 is whole. It skips empty lines."""
+    if sign := _damage_to_lines(before, re.sub(rb"\n+", b"\n", body), after):
+        return sign
+    return None if _OPENSSH_FILE.match(file) else DamageSign.REFUSED_BY_SSH
 
 
 def _decode(text: bytes, label: bytes) -> bytes | None:

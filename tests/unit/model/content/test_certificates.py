@@ -10,14 +10,23 @@ import textwrap
 import time
 from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
+from cryptography.hazmat.primitives.asymmetric import mldsa
+from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from bridge.model.content.certificates import certificate_flaws, public_keys_in
 from bridge.model.content.flaws import DamageSign, describe_flaws
 from bridge.model.content.payload import MAX_BYTES, Concealed, dotenv
-from bridge.model.content.public_keys import NO_KEYS, broken_halves, read_keys, write_keys
+from bridge.model.content.public_keys import (
+    NO_KEYS,
+    broken_halves,
+    no_longer_loadable,
+    read_keys,
+    write_keys,
+)
 from tests.support.pem import EXPIRED, ISSUER, NEW, OLD, ROOT, THIRD, make_pair
 
 EXPIRED_CA = make_pair("former root", ca=True, days=-1)
@@ -55,6 +64,51 @@ def test_only_the_first_certificate_of_a_file_makes_a_pair():
         assert signs("".join(parts)) == signs(*parts) == set()
         leads = next(part for part in parts if part != KEY) == CERT
         assert breaks_pair([OLD.cert + OLD.key], ["".join(parts)]) != leads
+
+
+def test_only_the_first_key_of_a_file_makes_a_pair():
+    former = OLD.cert, OLD.key
+    assert breaks_pair(former, (CERT, OLD.key + KEY))
+    assert breaks_pair(former, (CERT, OLD.encrypted_key + KEY))
+    assert not breaks_pair(former, (CERT, KEY + OLD.key))
+
+
+def test_a_byte_order_mark_is_found_and_loses_nothing():
+    """A service on OpenSSL may run on such files, so its next version must pass as before."""
+    marked = "\ufeff" + CERT + CHAIN, "\ufeff" + KEY
+    assert signs(marked[0]) == signs(marked[1]) == {DamageSign.BYTE_ORDER_MARK}
+    assert public_keys_in(as_files(marked)) == public_keys_in(as_files((CERT + CHAIN, KEY)))
+
+
+@pytest.mark.parametrize("line", ["Owner: Ops <ops@example.net>", 'Name "www"'])
+def test_a_line_that_opens_no_value_leaves_a_chain_loadable(line, tmp_path):
+    text = f"{line}\n{CERT}{line}\n{CHAIN}"
+    assert certificates_that_openssl_reads(text, tmp_path) == 3
+    before, after = (public_keys_in(as_files([each])) for each in (OLD.cert, text))
+    assert not list(no_longer_loadable(before, after))
+
+
+def rsa_key_with_three_primes():
+    command = "openssl genpkey -quiet -algorithm RSA -pkeyopt rsa_keygen_primes:3"
+    pem = subprocess.check_output(command.split(), text=True)
+    public = subprocess.check_output(["openssl", "pkey", "-pubout"], input=pem.encode())
+    return pem, load_pem_public_key(public)
+
+
+def ml_dsa_key_with_seed_and_expansion():
+    key = mldsa.MLDSA44PrivateKey.generate()
+    der = bytes.fromhex("30820a3e020100300b060960864801650304031104820a2a30820a260420")
+    der += key.private_bytes_raw() + bytes.fromhex("04820a00") + bytes(2560)
+    body = base64.encodebytes(der).decode()
+    return f"{KEY.splitlines()[0]}\n{body}{KEY.splitlines()[-1]}\n", key.public_key()
+
+
+@pytest.mark.parametrize("make", [rsa_key_with_three_primes, ml_dsa_key_with_seed_and_expansion])
+def test_a_key_in_a_form_that_only_openssl_loads_makes_a_pair(make):
+    pem, public_key = make()
+    certificate = make_pair("www", ISSUER, key=SimpleNamespace(public_key=lambda: public_key)).cert
+    assert not breaks_pair((OLD.cert, OLD.key), (certificate, pem))
+    assert breaks_pair((OLD.cert, OLD.key), (CERT, pem))
 
 
 def test_text_before_a_chain_does_not_excuse_a_leaf_that_is_last():
@@ -106,7 +160,6 @@ def test_what_works_or_cannot_be_judged_passes(texts):
 
 SPELLINGS = {
     "CRLF": lambda pem: pem.replace("\n", "\r\n"),
-    "BOM": lambda pem: "\ufeff" + pem,
     "no final newline": str.strip,
     "trailing spaces": lambda pem: pem.replace("\n", " \n"),
     "from a keystore": lambda pem: f"Bag Attributes\n    friendlyName: a\n{pem}",
@@ -162,6 +215,7 @@ SSH_KEY = NEW.ssh_key
 SSH_KEYS = {
     "as written": (SSH_KEY, True),
     "a further newline": (SSH_KEY + "\n", True),
+    "an empty line inside": (SSH_KEY.replace("\n-----END", "\n\n-----END"), True),
     "no last newline": (SSH_KEY.strip(), False),
     "CRLF": (SSH_KEY.replace("\n", "\r\n"), False),
     "a space at the end": (SSH_KEY.strip() + " \n", False),
@@ -231,7 +285,7 @@ def test_a_block_that_openssl_does_not_read_is_found(text, sign, tmp_path):
     assert certificates_that_openssl_reads(text, tmp_path) < (3 if text[len(CERT) * 2 :] else 1)
 
 
-@pytest.mark.parametrize("name", list(SPELLINGS)[:5])
+@pytest.mark.parametrize("name", list(SPELLINGS)[:4])
 def test_openssl_reads_the_pem_files_that_pass(name, tmp_path):
     assert certificates_that_openssl_reads(SPELLINGS[name](CERT + CHAIN), tmp_path) == 3
 
