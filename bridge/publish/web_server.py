@@ -272,10 +272,9 @@ class WebServer:
 
 
 def _gzip_response_if_accepted(answer: HttpResponse, headers: Mapping[str, str]) -> HttpResponse:
-    """Compress a long text response if the client accepts gzip; pages are very repetitive."""
+    """Compress a long response if the client accepts gzip; pages are very repetitive."""
     accepts_gzip = "gzip" in headers.get("accept-encoding", "")
-    is_text = answer.content_type.startswith(("text/", "application/json"))
-    if not accepts_gzip or not is_text or len(answer.body) < MIN_BYTES_TO_COMPRESS:
+    if not accepts_gzip or len(answer.body) < MIN_BYTES_TO_COMPRESS:
         return answer
     gzip_headers = (("content-encoding", "gzip"), ("vary", "accept-encoding"))
     body = gzip.compress(answer.body, compresslevel=3)

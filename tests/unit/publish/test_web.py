@@ -170,6 +170,10 @@ def test_status_page_is_served_compressed_with_its_security_policy(
     assert headers["content-encoding"] == "gzip"
     assert len(compressed) < len(plain) / 2
     assert b"the one on other-host leads" in gzip.decompress(compressed)
+    scrape: dict[str, Any] = {"accept": "application/openmetrics-text;version=1.0.0"}
+    _, headers, compressed = shown.get("/metrics", **scrape, **accept_gzip)
+    assert headers["content-type"].startswith("application/openmetrics-text")
+    assert gzip.decompress(compressed).endswith(b"# EOF\n")
     assert shown.get("/query?q=a+b")[2] == b"q=a+b\n"
     assert "content-encoding" not in shown.get("/query?q", **accept_gzip)[1]
 
