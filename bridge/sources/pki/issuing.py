@@ -106,9 +106,15 @@ def pack_keystore(fields: Mapping[str, Any], alias: str, password: Concealed) ->
     certificate = chain.parse_certificate(fields["certificate"])
     issuers = chain.parse_certificate_bundle(fields["ca_chain"])
     encryption = BestAvailableEncryption(password.reveal())
-    return Concealed(
-        pkcs12.serialize_key_and_certificates(alias.encode(), key, certificate, issuers, encryption)
-    )
+    try:
+        keystore = pkcs12.serialize_key_and_certificates(
+            alias.encode(), key, certificate, issuers, encryption
+        )
+    except TypeError:  # as for ML-DSA
+        message = "`format: pkcs12` cannot hold the type of key that the role issues"
+        hint = "set the role's `key_type` to rsa, ec or ed25519, or use PEM files"
+        raise VaultRefused(Reason.FORMAT_CANNOT_HOLD, message, hint=hint) from None
+    return Concealed(keystore)
 
 
 def read_keystore_passwords(content: Content) -> dict[str, Concealed]:

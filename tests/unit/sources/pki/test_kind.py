@@ -9,13 +9,15 @@ from unittest.mock import Mock
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, mldsa
 
 from bridge.errors import NotVault, VaultRefused
+from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds
 from bridge.sources.pki import chain, issuing, requests
 from bridge.sources.pki.kind import Pki
+from tests.support.pem import ISSUER, make_pair
 from tests.unit.decide.credentials.certificate_scenes import KEEPS, REVOKES
 
 
@@ -81,6 +83,15 @@ def test_an_expired_root_is_ignored_if_it_was_reissued() -> None:
     old, new = _authority("root", "root", 2010), _authority("root", "root", 2030)
     for others in ([signer, old, new], [new, old]):
         assert chain.longest_lived_path_to_root(signer, others) == (signer, new)
+
+
+def test_a_key_that_no_keystore_takes_is_refused_with_its_cure() -> None:
+    pair = make_pair("www", ISSUER, key=mldsa.MLDSA44PrivateKey.generate())
+    fields = {"certificate": pair.cert, "private_key": pair.key, "ca_chain": ISSUER.cert}
+    with pytest.raises(VaultRefused) as raised:
+        issuing.pack_keystore(fields, "www", Concealed(b"password"))
+    assert raised.value.reason == Reason.FORMAT_CANNOT_HOLD
+    assert "key_type" in raised.value.hint
 
 
 @pytest.mark.parametrize("content", [b"a b", b"a b\r\n", "a b\n".encode("utf-8-sig"), b" a b \n\n"])
