@@ -11,11 +11,13 @@ import pytest
 import yaml
 from requests import HTTPError
 
+from bridge.config import load
 from bridge.errors import VaultRefused
 from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import VaultSettings
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import PathList
+from bridge.report.policy.rules import bridge_token_policies
 from bridge.servers.vault import Vault
 from bridge.servers.vault.documents import KvDocumentStore
 from bridge.sources.kv.source import KvPrefix
@@ -59,6 +61,37 @@ def test_a_pagination_limit_hides_no_name(vault: VaultServer, tmp_path: Path, li
         documents = KvDocumentStore(client.session, mount)
         assert documents.names("apps/c/") == ["w", "x", "y", "z"]
         assert documents.names("none/") == []
+    vault.unmount(mount)
+
+
+def test_an_entry_with_the_name_of_a_folder_does_not_hide_it(
+    vault: VaultServer, tmp_path: Path
+) -> None:
+    mount = new_mount()
+    vault.mount_kv(mount)
+    for path in ("shop", "shop/api", "shop/api/key", "shopping"):
+        vault.write(mount, path, password="x")
+    entries = {
+        name: {"kv": {"mount": mount, "path": path, "field": "password"}}
+        for name, path in (("root", "shop"), ("folder", "shop/api"), ("other", "shopping"))
+    }
+    auth = {"method": "token", "token_file": str(tmp_path / "token")}
+    document = {
+        "vault": {"address": vault.address, "auth": auth},
+        "secrets": entries,
+        "trees": [
+            {"kv": {"mount": mount, "prefix": "shop/"}, "name": "t_{path}", "format": "json"}
+        ],
+    }
+    (tmp_path / "bridge.yaml").write_text(yaml.safe_dump(document))
+    configuration = load(str(tmp_path / "bridge.yaml"), {})
+    (policy,) = bridge_token_policies(configuration.desired, configuration.settings.vault).values()
+    vault.policy(mount, policy)
+    (tmp_path / "token").write_text(vault.make_token(mount))
+    with closing(Vault(configuration.settings.vault)) as client:
+        assert client.kv.list_paths(KvPrefix("", mount, "shop")).paths == ("api", "api/key")
+        other = f"{mount}/metadata/shopping"
+        assert set(client.capabilities([other])[other]) == {"read"}
     vault.unmount(mount)
 
 

@@ -1,7 +1,7 @@
 """One rule of a Vault policy."""
 
-from collections.abc import Iterable
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field, replace
 
 from bridge import encode
 
@@ -55,6 +55,20 @@ class Rule:
         else:
             return ""
         return f"no policy can grant exactly {encode.line(self.path)}, because {cause}"
+
+
+def keep_folders_listable(rules: Collection[Rule]) -> tuple[Rule, ...]:
+    """Return the rules, with ``list`` added where one could hide a folder from a glob.
+
+    For a list of ``shop/``, Vault prefers the exact rule on ``shop`` to the glob ``shop/*``.
+    """
+    folders = tuple(r.path.removesuffix("*") for r in rules if r.glob and "list" in r.capabilities)
+    return tuple(
+        replace(rule, capabilities=("list", *rule.capabilities))
+        if "list" not in rule.capabilities and f"{rule.path}/".startswith(folders)
+        else rule
+        for rule in rules
+    )
 
 
 CAPABILITIES = Rule(

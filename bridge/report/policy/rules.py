@@ -6,7 +6,7 @@ from dataclasses import replace
 from bridge import encode
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import CUSTODY, PIPELINE, VaultSettings
-from bridge.model.vault.policy_rule import CAPABILITIES, Rule
+from bridge.model.vault.policy_rule import CAPABILITIES, Rule, keep_folders_listable
 from bridge.model.versions.source import Source
 from bridge.report.policy.hcl import VaultWrite, policy_text, split_into_policies
 from bridge.report.vault_status.rules import (
@@ -198,7 +198,7 @@ def all_bridge_rules(
     role = token_role_rule(vault) if leases else None
     rules += (role, _TOKEN_TUNING) if role else ()
     rules += (*status_writer_rules(desired, vault), *signing_rules(vault), *own_token_rules(vault))
-    return tuple(dict.fromkeys(rules))
+    return keep_folders_listable(dict.fromkeys(rules))
 
 
 def bridge_token_policies(
