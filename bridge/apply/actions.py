@@ -343,7 +343,7 @@ class Applier:
             if kv_fields is None:
                 message = f"{identity.source} was written again in the meantime"
                 return Outcome(action, Result.MOVED, message)
-            fields, lease_labels = split_content_and_lease(kv_fields, action.content.lease)
+            fields, lease_labels = split_content_and_lease(kv_fields, action.content)
             if self.field_names:
                 action = self.field_names.allot(action, fields)
             data = render_files(fields, action.content)

@@ -158,7 +158,7 @@ class AliasSwitcher:
         if fields is None:
             return None
         with suppress(ContentRefused):
-            content_fields, _ = split_content_and_lease(fields, action.content.lease)
+            content_fields, _ = split_content_and_lease(fields, action.content)
             data = render_files(content_fields, action.content)
             if self._version_has_content(version, data):
                 return data

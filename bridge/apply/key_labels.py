@@ -56,7 +56,7 @@ class KeyLabeller:
         keys = None
         with suppress(ContentRefused):  # it was adopted, and does not fit these rules
             if in_vault := version_reader(self._vault)(version.identity):
-                fields, _ = split_content_and_lease(in_vault, content.lease)
+                fields, _ = split_content_and_lease(in_vault, content)
                 files = render_files(fields, content)
                 keys = RenderedVersion(fields=fields, content=content, files=files).keys
         write_labels(self._swarm, version.id, {KEYS: write_keys(keys)})

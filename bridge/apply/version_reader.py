@@ -5,6 +5,7 @@ from functools import cache
 
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import Content
+from bridge.model.content.fields import without_removed_fields
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
 from bridge.servers.vault import Vault
@@ -35,5 +36,6 @@ def read_kv_fields(version: SecretVersion, read: ReadVersion) -> Mapping[str, ob
 
 def field_names_in_vault(version: SecretVersion, content: Content, read: ReadVersion) -> set[str]:
     """Return an earlier version's fields without those of a lease; empty if it cannot be read."""
-    names, lease = set(read_kv_fields(version, read) or ()), content.lease
+    names = set(without_removed_fields(read_kv_fields(version, read) or {}, content))
+    lease = content.lease
     return names - {lease.id_field, lease.accessor_field} if lease else names

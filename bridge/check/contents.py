@@ -202,7 +202,7 @@ def _check_value(
         return
     for where, secret in secrets.items():
         try:
-            content, _ = split_content_and_lease(fields, secret.content.lease)
+            content, _ = split_content_and_lease(fields, secret.content)
             secret = _with_checked_fields(secret, content)  # noqa: PLW2901 - the same secret
             files = render_files(content, secret.content)
         except ContentRefused as error:

@@ -197,7 +197,7 @@ def _write_has_same_bytes_as_version(
     write: Identity, version: SecretVersion, secret: DesiredSecret, vault: Vault, swarm: Swarm
 ) -> bool:
     stored = kind_of(write.source).read_version(vault, write)
-    fields, _ = split_content_and_lease(stored or {}, secret.content.lease)
+    fields, _ = split_content_and_lease(stored or {}, secret.content)
     return has_content(swarm, version.available_files, render_files(fields, secret.content))
 
 

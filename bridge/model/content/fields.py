@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from bridge.errors import ContentRefused
-from bridge.model.configuration.desired import Decode
+from bridge.model.configuration.desired import Content, Decode
 from bridge.model.reasons import Reason
 from bridge.model.text.suggestions import same_name_respelled
 
@@ -41,6 +41,16 @@ def string_field_value(fields: Mapping[str, Any], name: str) -> str:
             " write it as a string in Vault or use `format: json`",
         )
     return value
+
+
+def without_removed_fields(fields: Mapping[str, Any], content: Content) -> Mapping[str, Any]:
+    """Return the fields that count. With ``files: all``, a null is a removed field.
+
+    `vault kv patch` stores the null that should remove a field, if the token lacks ``patch``.
+    """
+    if not content.every_field:
+        return fields
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 def fields_as_strings(fields: Mapping[str, Any]) -> dict[str, str]:

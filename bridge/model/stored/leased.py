@@ -14,8 +14,8 @@ from dataclasses import asdict, dataclass, field
 from typing import Any
 
 from bridge.errors import ContentRefused
-from bridge.model.configuration.desired import KvLease
-from bridge.model.content.fields import string_field_value
+from bridge.model.configuration.desired import Content
+from bridge.model.content.fields import string_field_value, without_removed_fields
 from bridge.model.reasons import Reason
 from bridge.model.text.statements import Dialect
 from bridge.model.text.times import timestamp
@@ -197,7 +197,7 @@ def certificate_labels(role: str, serial: str, expires: float, issuer: str) -> d
 
 
 def split_content_and_lease(
-    fields: Mapping[str, Any], lease: KvLease | None
+    fields: Mapping[str, Any], rules: Content
 ) -> tuple[Mapping[str, Any], dict[str, str]]:
     """Split the fields of a KV version into its content and the lease that it names.
 
@@ -208,6 +208,7 @@ def split_content_and_lease(
         ContentRefused: A field is missing, or the lease belongs to another role. A writer of the
             path must not be able to get arbitrary leases revoked.
     """
+    fields, lease = without_removed_fields(fields, rules), rules.lease
     if lease is None:
         return fields, {}
     lease_id, accessor = (

@@ -92,6 +92,16 @@ def test_a_field_without_a_usable_name_is_named_and_holds_the_version(shop, fiel
     assert shop.aliases() == before | {"shop_api_MAIL": "new"}
 
 
+def test_a_null_that_a_patch_has_stored_removes_the_field(shop):
+    """Without the right `patch`, the command reads and writes, and so stores its null."""
+    before = shop.aliases()
+    shop.patch(**{"a b": "new"})
+    shop.patch(**{"a b": None})
+    assert shop.condition.state == State.SYNCED
+    shop.patch(KEY="key-2")
+    assert shop.aliases() == before | {"shop_api_KEY": "key-2"}
+
+
 @pytest.mark.parametrize("value", ["", "="])
 def test_a_value_that_was_typed_as_a_name_gets_into_no_name_or_message(shop, value):
     shop.patch(c2VjcmV0=value)  # as from `vault kv patch PATH c2VjcmV0==`

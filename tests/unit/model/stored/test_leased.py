@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.errors import ContentRefused
-from bridge.model.configuration.desired import KvLease
+from bridge.model.configuration.desired import Content, Format, KvLease
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import Gone, Leased, lease_labels, split_content_and_lease
@@ -19,6 +19,7 @@ from bridge.sources.static.source import StaticRoles
 from tests.support.builders import NOW, ROLE, custody, generation_secret, identity, life, seen
 
 LEASE = KvLease("lease_id", "accessor", ROLE)
+WITH_LEASE = Content(format=Format.JSON, lease=LEASE)
 OURS = f"{ROLE.lease_prefix}abc"
 FIELDS = {"username": "v-shop", "password": "p", "lease_id": OURS, "accessor": "hmac"}
 
@@ -32,11 +33,11 @@ def leased_of(secret: DockerSecret) -> tuple[Source, Leased]:
 
 
 def test_a_version_without_a_lease_is_all_content() -> None:
-    assert split_content_and_lease(FIELDS, None) == (FIELDS, {})
+    assert split_content_and_lease(FIELDS, Content(format=Format.JSON)) == (FIELDS, {})
 
 
 def test_lease_fields_become_labels_instead_of_content() -> None:
-    content, labels = split_content_and_lease(FIELDS, LEASE)
+    content, labels = split_content_and_lease(FIELDS, WITH_LEASE)
     assert content == {"username": "v-shop", "password": "p"}
     assert labels == {
         **lease_labels(OURS, "hmac", "shop"),
@@ -58,14 +59,14 @@ def test_lease_fields_become_labels_instead_of_content() -> None:
 def test_path_writer_cannot_name_a_foreign_lease(lease_id: str) -> None:
     """The error omits the id (I6), which may be a value that was put into the wrong field."""
     with pytest.raises(ContentRefused) as caught:
-        split_content_and_lease({**FIELDS, "lease_id": lease_id}, LEASE)
+        split_content_and_lease({**FIELDS, "lease_id": lease_id}, WITH_LEASE)
     assert caught.value.reason == Reason.FOREIGN_LEASE
     assert lease_id not in str(caught.value).replace(str(ROLE), "")
 
 
 def test_lease_without_an_accessor_is_refused() -> None:
     with pytest.raises(ContentRefused, match="'accessor' is empty") as caught:
-        split_content_and_lease({**FIELDS, "accessor": ""}, LEASE)
+        split_content_and_lease({**FIELDS, "accessor": ""}, WITH_LEASE)
     assert caught.value.reason == Reason.FIELD_MISSING
 
 
