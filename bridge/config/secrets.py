@@ -379,7 +379,7 @@ class Secret(ModelWithRules):
     max_age: MaxAge | None = None
     """The age at which the value in use is reported as overdue for rotation. The bridge only
     reports it, and neither starts nor holds a rollout. A version that repeats a value does not
-    reset the age. With `json` or `dotenv`, a change of any field does. `never` sets no limit.
+    reset the age. A secret with several fields is as old as the oldest. `never` sets no limit.
     Default: the top-level `max_age`.
     """
     alias: Alias | None = None
