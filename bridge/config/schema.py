@@ -293,7 +293,8 @@ class Vault(_WithKeyPair):
 class Docker(_WithKeyPair):
     """How to connect to the Docker engine of a swarm manager."""
 
-    host: DockerHost = "unix:///var/run/docker.sock"
+    # A factory, so that the reference shows no default: the socket is only the last resort.
+    host: DockerHost = Field(default_factory=lambda: "unix:///var/run/docker.sock")
     """`unix://`, `tcp://`, or `ssh://user@host`, which uses the ssh client's keys. Default: the
     engine and TLS files that the `docker` command would use, from `$DOCKER_HOST`, `$DOCKER_CONTEXT`
     or the current context. `tcp://` without a port means 2376 with TLS and 2375 without.
