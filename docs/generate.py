@@ -227,7 +227,6 @@ def _engine_calls() -> Iterator[str]:
         " [the guard](../explanation/guard.md) refuses any other. Each path begins with the API"
         " version, `/v1.41` or a newer one; `GET /version` may go without. Queries are shown as"
         " they are encoded, as regular expressions, and a call has no other. Ids are whole ones."
-        " `vault-bridge policy --engine --json` prints this list."
     )
     yield ""
     yield "| call | query | needed to |"

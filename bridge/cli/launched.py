@@ -49,7 +49,7 @@ def prepare_launched_command(
         return config  # it keeps the operator's variables, and must come before the deploy
     launcher = Launcher.of(os.environ)
     is_about_stack = reads_edits or command in _COMMANDS_ON_DEPLOYED_CONFIG
-    if not is_about_stack or arguments.get("engine") or arguments.get("own"):
+    if not is_about_stack or arguments.get("own"):
         if command not in _WITHOUT_NOTE:
             with suppress(SwarmError), open_engine(timeout=_ENGINE_TIMEOUT) as engine:
                 _warn_of_undeployed_edit(engine, launcher, launcher.config)

@@ -10,7 +10,6 @@ from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json
 from bridge.errors import BridgeError
 lazy from bridge.config import Configuration
-lazy from bridge.model.swarm.engine_rights import RIGHTS
 lazy from bridge.model.swarm.view import SwarmView
 lazy from bridge.model.vault.policy_rule import Rule
 lazy from bridge.observe.swarm.read import read_swarm_view
@@ -37,7 +36,6 @@ _WITHOUT_SWARM = (
     is_flag=True,
     help="Print a script that writes policies and roles.",
 )
-@click.option("--engine", is_flag=True, help="List the calls of Docker's API; only as JSON.")
 @click.option(
     "--part",
     type=click.IntRange(min=1),
@@ -51,7 +49,6 @@ def policy(
     custody: bool,
     pipeline: bool,
     only: bool,
-    engine: bool,
     part: int | None = None,
     reader: bool = False,
     requester: bool = False,
@@ -70,13 +67,7 @@ def policy(
     as an administrator of Vault. They are all called `swarm-bridge`, or `swarm-bridge-INSTANCE` if
     `instance` is set. `vault.policy` overrides that name. The script also writes the policy of
     `--reader`. If your token may not, it prints that command for you to pass on, and succeeds.
-
-    `--engine` needs JSON output. It lists the bridge's calls of Docker's API, as for an
-    authorization plugin. They are the same for every configuration, so none is read.
     """
-    if engine:
-        _print_engine_calls(options)
-        return
     configuration = options.load()
     desired, vault = configuration.desired, configuration.settings.vault
     is_for_others = any((custody, pipeline, reader, requester))
@@ -111,17 +102,6 @@ def policy(
         _print_policy(requester_parts, part, "`vault.requests`")
     else:
         _print_policy(bridge_parts, part)
-
-
-def _print_engine_calls(options: Options) -> None:
-    if not options.as_json:
-        # A script may expect a proxy's rules here, so no other text may pass for a success.
-        raise click.UsageError(
-            "--engine lists the bridge's calls only with --json. To restrict the bridge to them,"
-            " use the guard in place of HAProxy: see docs/explanation/guard.md"
-        )
-    keys = "method", "path", "pattern", "optional", "why"
-    print_json({"engine": [{key: getattr(right, key) for key in keys} for right in RIGHTS]})
 
 
 def _rules_for_credentials_without_entry(

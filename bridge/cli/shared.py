@@ -279,7 +279,7 @@ _COMMANDS_ON_EDITED_CONFIG = frozenset(("check", "plan", "policy", "sync", "adop
 
 def _has_deployed_file_instead_of_edit(config: str, arguments: dict[str, Any]) -> bool:
     """Return whether a command that is meant for an edit runs inside a bridge's task."""
-    if arguments.get("copy") or arguments.get("engine"):
+    if arguments.get("copy"):
         return False
     return bool(os.path.ismount(config) and os.environ.get("BRIDGE_HOST") and this_container())
 

@@ -42,7 +42,7 @@ def json_keys(lab, database, run):
     show("pause", lab.name("key"), "--reason", "a freeze")
     show("retry", lab.name("pw"))
     show("plan")
-    for words in ("check", "health", "policy", "policy --engine", "render", "completion bash"):
+    for words in ("check", "health", "policy", "render", "completion bash"):
         show(*words.split())
     show("evidence")
     _add_hand_made_secret(lab)

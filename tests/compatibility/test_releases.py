@@ -20,11 +20,14 @@ from tests.compatibility.surface import surface
 
 RELEASES = Path(__file__).parent / "releases"
 
+WITHDRAWN = ("command policy --engine", "policy.engine")
+"""How the recorded lines begin for which the changelog has an upgrade step."""
+
 
 def released(name):
     lines = {line for file in RELEASES.glob(f"*/{name}") for line in file.read_text().splitlines()}
     assert lines
-    return lines
+    return {line for line in lines if not line.startswith(WITHDRAWN)}
 
 
 def test_nothing_that_was_offered_is_gone():

@@ -1,4 +1,4 @@
-"""The bridge behind a filter of the user's, which passes the calls of `policy --engine --json`.
+"""The bridge behind a filter of the user's, which passes the documented calls of the engine.
 
 Each call is needed: without it something fails, and the message names the missing right.
 """
