@@ -44,7 +44,7 @@ printf '%s\n' "$script" >"$launcher"
 chmod 755 "$launcher"
 ln -sf "$launcher" "$link"
 if [ -e "$folder/bridge.yaml" ]; then
-  echo "Installed $link. Next: vault-bridge init --existing --guard"
+  echo "Installed $link. Next: vault-bridge init --existing --write-stack"
 else
-  echo "Installed $link. Next: vault-bridge init --guard --apply --docker-secrets"
+  echo "Installed $link. Next: vault-bridge init --apply --docker-secrets"
 fi

@@ -35,7 +35,6 @@ def deploy(options: Options, /, **given: Any) -> None:
     held without the edit too is only a warning. Otherwise it deploys the stack, and waits until a
     new bridge leads. It exits with 5 if the new tasks fail, and with 3 after the timeout.
 
-    It needs the launcher that `init` writes. If the stack file has HAProxy before the engine, it
-    puts the guard in its place.
+    It needs the launcher that `init` writes.
     """
     deploy_stack(options, given)

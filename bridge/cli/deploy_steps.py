@@ -19,7 +19,6 @@ from bridge.check.folder_lists import POLLING
 from bridge.check.summary import is_about_the_installation, with_one_line_for_each_gist
 from bridge.cli.check import findings_to_print, run_checks
 from bridge.cli.init.questions import on_terminal
-from bridge.cli.init.stack import replace_haproxy_with_guard, stack_before_and_after_guard
 from bridge.cli.output import file_has_content, say, write_atomically
 from bridge.cli.shared import Options, console, open_loop, print_json
 from bridge.config import Configuration
@@ -49,8 +48,6 @@ from bridge.sidecar.progress import ExpectedDeployment, wait_for_deploy
 from bridge.sidecar.stand_in import join_networks
 
 _EXPECTED = "expected.json"
-
-
 _HAPROXY = "haproxy:3.0"
 
 
@@ -69,6 +66,12 @@ def deploy_stack(options: Options, given: Mapping[str, Any]) -> None:
         return
     with open_engine() as engine:
         deployment = Deployment(engine, launcher, options.config)
+        if deployment.has_other_proxy_than_guard:
+            raise click.UsageError(
+                "nothing was deployed: the stack's service `proxy` is not the guard, as before"
+                " release 0.11.0. First deploy the image of release 0.11.0, which puts the guard"
+                " in its place. Then repeat this command"
+            )
         if deployment.stack.image == launcher.image:
             join_networks(engine, launcher, deployment.stack.networking)
             _review_and_prepare_deploy(options, deployment, folder, given)
@@ -104,9 +107,6 @@ def _review_and_prepare_deploy(
         _exit_without_deploying(options, Exit.DONE, "Nothing was deployed.")
     if not arguments["yes"]:
         _require_consent(options, is_stale=bool(staleness))
-    if deployment.stack.needs_conversion:
-        replace_haproxy_with_guard(launcher)
-        deployment = Deployment(deployment.engine, launcher, options.config)
     deployment.engine.tag_pinned_image(images["bridge"], launcher.stack)
     files = [
         (str(launcher.file), replace(launcher, image=images["bridge"]).text(), MODE),
@@ -142,11 +142,6 @@ def _exit_without_deploying(options: Options, code: Exit, message: str) -> NoRet
 
 
 def _describe_changes(deployment: Deployment, images: Mapping[str, str]) -> Iterator[str]:
-
-    if deployment.stack.needs_conversion:
-        name = deployment.launcher.stack_file.name
-        yield from text_diff(name, *stack_before_and_after_guard(deployment.launcher))
-        yield f"This deploy edits {name}, so that the guard replaces HAProxy before the engine."
     for key, image in {**images, "proxy": images["bridge"]}.items():
         deployed = deployment.deployed_image(key)
         if key in deployment.stack.services and deployed != image:

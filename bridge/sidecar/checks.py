@@ -35,7 +35,7 @@ def with_network_hint_if_unreachable(finding: Finding, deployment: Deployment) -
     if host is None:
         return finding
     if network_stand_in_service_name() is None:
-        # An earlier release's launcher runs the upgrade, and may have used the machine's network.
+        # A command that reads stdin cannot be repeated, so it may lack the bridge's networks.
         return downgrade_unreachable_database(finding)
     joined = deployment.stack.networking.networks
     message = f"{finding.message}. The bridge's networks: {', '.join(sorted(joined))}"

@@ -16,14 +16,14 @@ from bridge.config.yaml_file import parse_yaml_text, read_with_includes
 from bridge.encode.yaml import dump_compose
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.model.stored.docker_secret import SECRET, is_extra_file_of_version
-from bridge.model.swarm.service import STACK_LABEL, mount_path_of
+from bridge.model.swarm.service import GUARD_LABEL, STACK_LABEL, mount_path_of
 from bridge.model.versions.labels import INSTANCE, origin_of
 from bridge.runtime.text_files import decode, read_bytes
 from bridge.setup.first_config import MOUNTED_SECRETS_FOLDER
-from bridge.sidecar import guarding, publishing
+from bridge.sidecar import publishing
 from bridge.sidecar.engine import Json, OperatorEngine, container_spec, mounted_secrets
 from bridge.sidecar.launcher import Launcher
-from bridge.sidecar.stack_file import BridgeStackSecret, read_stack
+from bridge.sidecar.stack_file import GUARD_SERVICE, BridgeStackSecret, read_stack
 
 CONFIG_PATH_IN_TASK = "/etc/vault-bridge/bridge.yaml"
 """The configuration's path in a task."""
@@ -81,6 +81,14 @@ class Deployment:
         self.service = self.services.get(launcher.service)
         self.image_id: str = engine.api.inspect_image(launcher.image)["Id"]
         self.deployed_content = engine.config(self.service, CONFIG_PATH_IN_TASK)
+
+    @property
+    def has_other_proxy_than_guard(self) -> bool:
+        """Whether the stack file or the swarm has a service ``proxy`` that is not the guard."""
+        running = self.services.get(f"{self.launcher.stack}_{GUARD_SERVICE}")
+        if running and GUARD_LABEL not in (running["Spec"].get("Labels") or {}):
+            return True
+        return self.stack.has_guard and GUARD_LABEL not in self.stack.proxy_labels
 
     @cached_property
     def rotated_references(self) -> dict[str, Json]:
@@ -186,8 +194,8 @@ class Deployment:
             "secrets": added,
         }
         services: Json = {"bridge": bridge}
-        if self.stack.guarded:
-            services[guarding.SERVICE] = {"labels": {IMAGE_ID: self.image_id}}
+        if self.stack.has_guard:
+            services[GUARD_SERVICE] = {"labels": {IMAGE_ID: self.image_id}}
         return {
             **({"version": self.stack.version} if self.stack.version else {}),
             "services": services,
@@ -266,7 +274,7 @@ class DeployOrigin:
     Attributes:
         files: Digest of the files.
         folder: As in ``manager-1:/etc/vault-bridge``.
-        stack_file: Digest of the stack file alone; empty if an earlier release deployed it.
+        stack_file: Digest of the stack file alone.
     """
 
     files: str
@@ -347,8 +355,6 @@ def _is_config_edited(config: Path, deployed_content: bytes | None) -> bool:
 
 
 def _is_stack_file_edited(stack_file: Path, deployed: DeployOrigin) -> bool:
-    if not deployed.stack_file:
-        return False  # an earlier release deployed it
     try:
         return digest_of_file_contents(read_bytes(stack_file)) != deployed.stack_file
     except OSError:

@@ -7,9 +7,7 @@ from dataclasses import dataclass
 
 from bridge.errors import BridgeError, Exit, SwarmUnreachable
 from bridge.model.cycle.leadership import LeaderLeaseHolder
-from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.text.masking import mask_engine_text
-from bridge.sidecar import guarding
 from bridge.sidecar.deployment import (
     CONFIG_PATH_IN_TASK,
     IMAGE_ID,
@@ -18,6 +16,7 @@ from bridge.sidecar.deployment import (
 )
 from bridge.sidecar.engine import Json, OperatorEngine, container_of, container_spec, open_engine
 from bridge.sidecar.launcher import Launcher
+from bridge.sidecar.stack_file import GUARD_SERVICE
 
 _MAX_FAILURES = 3
 """Failures per desired task after which a service counts as failed."""
@@ -160,7 +159,7 @@ def roll_back_mismatched_service(
 
     With another configuration than theirs, a guard refuses what the bridges need.
     """
-    names = launcher.service, f"{launcher.stack}_{guarding.SERVICE}"
+    names = launcher.service, f"{launcher.stack}_{GUARD_SERVICE}"
     for _ in range(_MAX_FAILURES):
         bridge, proxy = map(engine.services(launcher.stack).get, names)
         if not (bridge and proxy) or _are_bridge_and_proxy_compatible(
@@ -188,15 +187,10 @@ def _is_rolled_back(service: Json) -> bool:
 
 
 def _are_bridge_and_proxy_compatible(bridge: Json | None, proxy: Json | None) -> bool:
-    """Return whether two specs exist and work together.
-
-    HAProxy fits any bridge. A stack returns to it if the deploy that brought the guard fails.
-    """
+    """Return whether two specs exist and work together."""
     if not (bridge and proxy):
         return False
-    return GUARD_LABEL not in (proxy.get("Labels") or {}) or _image_and_config_ids(
-        bridge
-    ) == _image_and_config_ids(proxy)
+    return _image_and_config_ids(bridge) == _image_and_config_ids(proxy)
 
 
 def _image_and_config_ids(spec: Json) -> tuple[str | None, list[str]]:
@@ -222,7 +216,7 @@ def _read_deploy_progress(
         return list(filter(None, pending)), None
     service = services[launcher.service]
     _require_expected_image_and_config(engine, service, expected)
-    proxy = services.get(f"{launcher.stack}_{guarding.SERVICE}")
+    proxy = services.get(f"{launcher.stack}_{GUARD_SERVICE}")
     if proxy and not _are_bridge_and_proxy_compatible(service["Spec"], proxy["Spec"]):
         raise DeployFailed(
             f"{proxy['Spec']['Name']} runs with another configuration or image than the bridges",

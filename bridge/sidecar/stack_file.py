@@ -8,10 +8,13 @@ from typing import Any
 
 from bridge.config.yaml_file import read
 from bridge.errors import PARSE_ERRORS, ConfigError, ConfigProblem
-from bridge.model.swarm.service import GUARD_LABEL, mount_path_of
+from bridge.model.swarm.service import mount_path_of
 from bridge.setup.stack_file import interpolate
-from bridge.sidecar import guarding, publishing
+from bridge.sidecar import publishing
 from bridge.sidecar.engine import SOCKET_PATH, Json
+
+GUARD_SERVICE = "proxy"
+"""The guard's key in the stack file. A stack lacks it if its guard runs elsewhere."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -113,7 +116,7 @@ class StackFile:
         mounts: Paths of volumes and Docker configs in a task.
         proxy_socket: The machine's path of the socket that the proxy mounts, if any.
         proxy_user: The proxy's user and group.
-        guarded: Whether its service ``proxy`` is the guard.
+        proxy_labels: The labels of the proxy's service.
     """
 
     version: str
@@ -124,7 +127,7 @@ class StackFile:
     mounts: tuple[str, ...]
     proxy_socket: str | None = None
     proxy_user: str = ""
-    guarded: bool = False
+    proxy_labels: Mapping[str, str] = field(default_factory=dict)
     networking: Networking = field(default_factory=Networking)
 
     @property
@@ -133,9 +136,9 @@ class StackFile:
         return publishing.SERVICE in self.services
 
     @property
-    def needs_conversion(self) -> bool:
-        """Whether it has HAProxy before the engine, which `deploy` replaces with the guard."""
-        return guarding.SERVICE in self.services and not self.guarded
+    def has_guard(self) -> bool:
+        """Whether the guard runs in the stack."""
+        return GUARD_SERVICE in self.services
 
     def provides_path(self, path: str) -> bool:
         """Return whether the stack puts a path into the bridges' containers."""
@@ -147,7 +150,7 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
     data = _read_with_variables_expanded(file, environ)
     try:
         bridge = data["services"]["bridge"]
-        proxy = data["services"].get("proxy") or {}
+        proxy = data["services"].get(GUARD_SERVICE) or {}
         proxy_labels = (proxy.get("deploy") or {}).get("labels") or {}
         secrets = (_source_and_target(reference) for reference in bridge.get("secrets") or ())
         configs = (_source_and_target(reference) for reference in bridge.get("configs") or ())
@@ -168,7 +171,7 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
             ),
             proxy_socket=_volume_source_for_target(SOCKET_PATH, proxy.get("volumes") or ()),
             proxy_user=str(proxy.get("user", "")),
-            guarded=GUARD_LABEL in _parse_service_environment(proxy_labels),
+            proxy_labels=_parse_service_environment(proxy_labels),
             networking=Networking.of_compose(
                 bridge, data.get("networks"), environ.get("BRIDGE_STACK", "bridge")
             ),
@@ -180,7 +183,7 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
 
 
 def _read_with_variables_expanded(file: Path, environ: Mapping[str, str]) -> Any:
-    if not os.path.lexists(file):  # as between `make install` and `init`
+    if not os.path.lexists(file):  # as between install.sh and `init`
         advice = "`vault-bridge init` writes it; add --existing if you have a configuration"
         raise ConfigError((ConfigProblem(str(file), 0, "", f"is not there: {advice}"),))
     source = read(str(file))

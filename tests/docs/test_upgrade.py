@@ -12,7 +12,6 @@ from types import SimpleNamespace
 import pytest
 
 from bridge.model.configuration.desired import Rollout
-from bridge.model.swarm.service import GUARD_LABEL
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from tests.docs.pages import blocks, instead, sections
 from tests.docs.stack_site import Site
@@ -24,8 +23,14 @@ from tests.support.swarm import IMAGE
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(3600)]
 
-PREVIOUS = "e4295564"
+PREVIOUS = "4893797f"
 """The commit of the release that is upgraded."""
+
+_WITH_HAPROXY = "e4295564"
+"""Release 0.10.0, whose `init --write-stack` puts HAProxy before the engine."""
+
+_FORMER_IMAGE = "vault-swarm-bridge:former"
+"""Not the release's own tag, which this checkout shares until its version is raised."""
 
 _SECRETS = """\
   slow_key: {kv: {mount: secret, path: slow/key, field: key}, alias: true}
@@ -116,29 +121,33 @@ def _image_in(commands: str) -> str:
     return image
 
 
-def _install_previous_release(site: Site, stack: str = "--guard") -> None:
-    """Follow that release's README, and set up a database with its script.
+def _initialise_release(site: Site, commit: str, stack: str = "--guard") -> str:
+    """Follow a release's README up to its `deploy`, and return that command.
 
     Args:
-        stack: The option of `init`. With `--write-stack`, HAProxy is before the engine.
+        stack: The option of `init` that writes the stack.
     """
     release = site.folder / "release"
     release.mkdir()
     parts = ("bridge", "image", "README.md")
-    archive = subprocess.check_output(["git", "archive", PREVIOUS, *parts], cwd=ROOT)
+    archive = subprocess.check_output(["git", "archive", commit, *parts], cwd=ROOT)
     subprocess.run(["tar", "-x"], input=archive, cwd=release, check=True)
-    readme = sections(str(release / "README.md"))["Deploy"]
-    example, installation, *_ = blocks(readme)
-    import_bridge(site.swarm, _image_in(readme), release / "bridge")
+    example, installation, *_ = blocks(sections(str(release / "README.md"))["Deploy"])
+    import_bridge(site.swarm, _FORMER_IMAGE, release / "bridge")
 
     site.sh(example)
     site.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
     init, _, deploy = installation.strip().rpartition("\n")
-    install = f"sh {release}/image/install.sh {_image_in(readme)}"
+    install = f"sh {release}/image/install.sh {_FORMER_IMAGE}"
     init = instead(init, {"make install": install, "--guard": stack})
     site.sh(instead(init, {" init ": " init --ca /etc/vault-bridge/ca.pem "}))
     site.hurry()
+    return deploy
 
+
+def _install_previous_release(site: Site) -> None:
+    """Follow that release's README, and set up a database with its script."""
+    deploy = _initialise_release(site, PREVIOUS)
     site.sh(_DATABASE)
     site.sh("for name in slow mail down queue; do vault kv put secret/$name/key key=first; done")
     site.sh("""echo 'http: {listen: "127.0.0.1:9180"}' >> /etc/vault-bridge/bridge.yaml""")
@@ -334,13 +343,13 @@ def _running_images(site: Site) -> set[str]:
 def _upgrade_command() -> str:
     _, newest, *_ = sections("CHANGELOG.md").values()
     (steps,) = blocks(newest)
-    upgrade = re.sub(r"make image.*\n", "", steps)
+    upgrade = re.sub(r"(make image|sh image/).*\n", "", steps)
     assert upgrade.strip() == f"vault-bridge deploy --image {_image_in(steps)}"
     return upgrade
 
 
 def _build_this_release(site: Site) -> str:
-    """Stand in for `make image`, and return the image's id."""
+    """Stand in for the build, and return the image's id."""
     image = _image_in(_upgrade_command())
     import_bridge(site.swarm, image)
     new = docker(site.swarm, "image", "inspect", "--format", "{{.Id}}", image).strip()
@@ -440,10 +449,6 @@ def _all_tasks_of_users(site: Site) -> dict[str, str]:
     return {task["ID"]: task["Status"]["State"] for task in tasks}
 
 
-def _has_guard(site: Site) -> bool:
-    return GUARD_LABEL in site.swarm.service("bridge_proxy")["Spec"]["Labels"]
-
-
 def _turn_evidence_on(site: Site) -> None:
     """Follow the previous release's page for auditors."""
     page = subprocess.check_output(["git", "show", f"{PREVIOUS}:{_AUDITOR}"], cwd=ROOT, text=True)
@@ -460,12 +465,10 @@ def _whole_evidence(site: Site) -> list[dict]:
     return evidence["records"]
 
 
-@pytest.mark.parametrize("stack", ["--guard", "--write-stack"], ids=["guard", "haproxy"])
-def test_a_rollout_a_lease_and_the_evidence_go_on_without_a_restart(run_directory, clean, stack):
+def test_a_rollout_a_lease_and_the_evidence_go_on_without_a_restart(run_directory, clean):
     with ExitStack() as exit_stack:
         site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
-        site.add_haproxy()
-        _install_previous_release(site, stack)
+        _install_previous_release(site)
         site.sh(_HALF_WAY)
         _turn_evidence_on(site)
         _move_in(site)
@@ -474,7 +477,6 @@ def test_a_rollout_a_lease_and_the_evidence_go_on_without_a_restart(run_director
         # The new release must renew this credential while the test runs.
         site.sh("vault write database/roles/shop default_ttl=4m")
         site.sh("vault-bridge rotate shop_db --wait=ended")
-        assert _has_guard(site) == (stack == "--guard")
         new = _build_this_release(site)
         site.sh("vault kv put secret/shop/db password=second")
         eventually(lambda: sorted(site.swarm.read("pair", "db_password")) == ["first", "second"])
@@ -486,7 +488,6 @@ def test_a_rollout_a_lease_and_the_evidence_go_on_without_a_restart(run_director
         assert site.sh("cat /etc/vault-bridge/bridge.y*") == files
         site.sh(_upgrade_command())
         eventually(lambda: _running_images(site) == {new})
-        assert _has_guard(site)
         end = _leases(site)[lease]
         eventually(lambda: _leases(site)[lease] > end, seconds=300)
         assert not _is_good(site, "db_password_v2")
@@ -496,7 +497,7 @@ def test_a_rollout_a_lease_and_the_evidence_go_on_without_a_restart(run_director
         # The folder is what is deployed, so a further deploy has nothing to change.
         own = site.bridges(), _task_of(site, "bridge_proxy")
         assert "`vault-bridge deploy` applies it" not in site.sh("vault-bridge check")
-        site.sh("rm -f /etc/vault-bridge/haproxy.cfg; vault-bridge deploy")
+        site.sh("vault-bridge deploy")
         assert (site.bridges(), _task_of(site, "bridge_proxy")) == own
 
         site.swarm.update_service("pair", lambda spec: spec["UpdateConfig"].update(Delay=0))
@@ -578,3 +579,28 @@ def test_a_rollout_that_fails_after_the_upgrade_is_rolled_back(run_directory, cl
         assert site.swarm.references("proxy")["cert"] == "proxy_tls_cert_v2"
         assert site.sh("cat /etc/vault-bridge/bridge.yaml") == configuration
         assert site.refusals() == []
+
+
+def test_a_stack_with_haproxy_is_refused_and_goes_on_by_way_of_the_release_that_converts_it(
+    run_directory, clean
+):
+    with ExitStack() as exit_stack:
+        site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
+        site.add_haproxy()
+        site.sh(_initialise_release(site, _WITH_HAPROXY, "--write-stack"))
+        new = _build_this_release(site)
+
+        def installation():
+            return site.sh("cat /etc/vault-bridge/*"), site.bridges(), _running_images(site)
+
+        before = installation()
+        assert "release 0.11.0" in site.sh(f"{_upgrade_command().strip()} --force --yes", 2)
+        assert installation() == before
+
+        archive = subprocess.check_output(["git", "archive", "4893797f", "bridge"], cwd=ROOT)
+        subprocess.run(["tar", "-x"], input=archive, cwd=site.folder, check=True)
+        import_bridge(site.swarm, "vault-swarm-bridge:converts", site.folder / "bridge")
+        site.sh("vault-bridge deploy --image vault-swarm-bridge:converts")
+        site.sh(_upgrade_command())
+        eventually(lambda: _running_images(site) == {new})
+        site.sh("vault-bridge sync db_password")

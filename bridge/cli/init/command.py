@@ -98,12 +98,8 @@ _option_with_empty_default = partial(click.option, default="")
     help="Prefix of the names of the bridge's own Docker secrets. Default: vault_.",
 )
 @click.option(
-    "--guard",
-    is_flag=True,
-    help="Like --write-stack, and put the guard in HAProxy's place in an existing stack file.",
-)
-@click.option(
     "--write-stack",
+    "--guard",
     is_flag=True,
     help="With --existing, add a missing launcher, and let --force overwrite the stack file.",
 )

@@ -17,7 +17,7 @@ from bridge.cli.init.questions import (
     STACK,
     InitOptions,
     absolute_path_or_empty,
-    ask_for_address_auth_and_run_as,
+    ask_for_address_and_auth,
     on_terminal,
 )
 from bridge.cli.output import say
@@ -53,7 +53,7 @@ def with_environment_answers(given: InitOptions) -> InitOptions:
     messages = list(variables.ignored_variable_warnings(answered))
     address = given.address or settings.get("address", "")
     namespace = given.namespace or settings.get("namespace", "")
-    given = ask_for_address_auth_and_run_as(replace(given, address=address, namespace=namespace))
+    given = ask_for_address_and_auth(replace(given, address=address, namespace=namespace))
     if ca and not given.ca:
         if given.run_as == STACK and Path(ca).is_dir():
             why = "a stack gets its CA as one Docker secret, so give a file with --ca"

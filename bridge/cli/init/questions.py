@@ -14,11 +14,7 @@ from bridge.model.configuration.auth import METHODS, Auth
 from bridge.setup.first_config import CREDENTIALS, PROXY_ADDRESS, Answers, InitialSecret
 lazy from bridge.cli.wait.environment import with_sudo_hint
 
-STACK, MACHINE = "stack", "machine"
-
-_WAYS_TO_RUN = f"""\
-  {STACK}    as a stack, behind the guard: the bridge can change only secrets and their references
-  {MACHINE}  on this machine, as with systemd"""
+STACK = "stack"
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -51,7 +47,6 @@ class InitOptions:
     publish: int | None = None
     image: str = ""
     stack_name: str = ""
-    guard: bool = False
     networks: tuple[str, ...] = ()
 
     @property
@@ -62,16 +57,11 @@ class InitOptions:
     @property
     def writes_stack(self) -> bool:
         """Whether an option asks for the stack's files."""
-        return bool(self.write_stack or self.publish or self.guard)
-
-    @property
-    def adds_guard_by_editing(self) -> bool:
-        """Whether the guard takes HAProxy's place in the stack file, whose other edits stay."""
-        return self.guard and self.existing and not self.force
+        return bool(self.write_stack or self.publish)
 
 
-def ask_for_address_auth_and_run_as(given: InitOptions) -> InitOptions:
-    """Return the options with Vault's address, the login, and how the bridge runs.
+def ask_for_address_and_auth(given: InitOptions) -> InitOptions:
+    """Return the options with Vault's address and the login. It runs as a stack by default.
 
     Raises ``click.UsageError`` if there is no terminal to ask on, and the address is missing.
     """
@@ -80,11 +70,7 @@ def ask_for_address_auth_and_run_as(given: InitOptions) -> InitOptions:
         raise click.UsageError(with_sudo_hint(message, os.environ))
     address = given.address or click.prompt("Address of Vault", err=True)
     method = _ask(given.auth, "How the bridge logs in", next(iter(METHODS)), tuple(METHODS))
-    given = replace(given, address=address, auth=method)
-    if given.run_as or given.writes_stack or not on_terminal():
-        return replace(given, run_as=given.run_as or STACK)
-    say(_WAYS_TO_RUN, err=True)
-    return replace(given, run_as=_ask("", "How it runs", STACK, (STACK, MACHINE)))
+    return replace(given, address=address, auth=method, run_as=given.run_as or STACK)
 
 
 def _ask(value: str | None, question: str, default: str, choices: tuple[str, ...] = ()) -> str:
@@ -100,7 +86,7 @@ def collect_answers(given: InitOptions, folder: Path) -> Answers:
 
     Raises ``click.UsageError`` if there is no terminal, and an answer without a default is missing.
     """
-    given = ask_for_address_auth_and_run_as(given)
+    given = ask_for_address_and_auth(given)
     # If the options name any secret, prompt neither for the mount nor for more secrets.
     has_secrets = given.secrets or given.databases
     mount = given.mount or (

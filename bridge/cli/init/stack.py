@@ -14,14 +14,13 @@ import click
 
 from bridge import __version__, encode
 from bridge.cli.init.questions import InitOptions, credential_files
-from bridge.cli.output import file_has_content, say, write_atomically
+from bridge.cli.output import file_has_content, say
 from bridge.cli.shared import DEFAULT_CONFIG
 from bridge.config import Configuration
 from bridge.errors import ConfigError, SwarmError
 from bridge.keys.values import docker_host
 from bridge.model.configuration.settings import DockerSettings
 from bridge.runtime.processes import this_container, was_started_by_launcher
-from bridge.runtime.text_files import decode, read_bytes
 from bridge.setup.first_config import (
     HTTP_CONFIG_LINE,
     PREFIX,
@@ -30,7 +29,6 @@ from bridge.setup.first_config import (
     stack_text,
 )
 from bridge.sidecar import publishing
-from bridge.sidecar.guarding import is_guarded, stack_with_guard
 from bridge.sidecar.launcher import MODE, PYTHON, Launcher
 lazy from bridge.servers.swarm import Swarm
 lazy from bridge.sidecar.engine import open_engine
@@ -42,7 +40,7 @@ def launcher_for(config: Path, answers: Answers, given: InitOptions) -> Launcher
     if not given.writes_stack:
         return None
     if not answers.stack:
-        raise click.UsageError("--write-stack, --guard and --publish need --run-as stack")
+        raise click.UsageError("--write-stack and --publish need --run-as stack")
     if not re.fullmatch(r"([a-zA-Z0-9][\w-]{0,55})?", given.stack_name, re.ASCII):
         raise click.UsageError("--stack-name: at most 56 letters, digits, - and _")
     name = stack_name(config, answers, given)
@@ -74,7 +72,7 @@ def _running_launcher() -> Launcher | None:
 
 
 def is_running_launcher_without_stack(file: Path) -> bool:
-    """Return whether a file is the running launcher of `make install`, which has no stack yet."""
+    """Return whether a file is the running launcher of install.sh, which has no stack yet."""
     present = _running_launcher()
     if present is None or present.file != file.absolute() or present.stack != "bridge":
         return False
@@ -95,47 +93,6 @@ def _bridge_image_name(answers: Answers) -> str:
         with suppress(SwarmError), open_engine(answers.docker_host) as engine:
             return str(engine.api.inspect_container(container)["Config"]["Image"])
     return f"vault-swarm-bridge:{__version__}"
-
-
-def has_guard(stack_file: Path) -> bool:
-    """Return whether a stack file exists, and has the guard."""
-    return is_guarded(_file_text_or_empty(stack_file))
-
-
-def _file_text_or_empty(file: Path) -> str:
-    with suppress(OSError, ValueError):
-        return decode(read_bytes(file))
-    return ""
-
-
-def stack_before_and_after_guard(launcher: Launcher) -> tuple[str, str]:
-    """Return the text of a stack file with HAProxy, and its text with the guard instead.
-
-    Raises ``click.UsageError`` if only a new file can have the guard.
-    """
-    present = _file_text_or_empty(launcher.stack_file)
-    text = stack_with_guard(present)
-    if text is None:
-        # Without --image, the launcher would run the deployed release, which may have no guard.
-        options = "--existing", "--guard", "--force", "--image", launcher.image
-        raise click.UsageError(
-            f"{launcher.stack_file} needs the guard as its service `proxy`, but is not laid out as"
-            " `init` writes it. Save a copy, and write it again with"
-            f" `{encode.shell(launcher.file.name, 'init', *options)}`, adding `--publish PORT` if"
-            " it publishes the status page. Then repeat your edits, and deploy that image"
-        )
-    return present, text
-
-
-def replace_haproxy_with_guard(launcher: Launcher) -> None:
-    """Rewrite the stack file, and keep the former one beside it. Raises ``click.UsageError``."""
-    file = launcher.stack_file
-    present, text = stack_before_and_after_guard(launcher)
-    former = file.with_name(f"{file.name}.old")
-    mode = file.stat().st_mode & 0o777
-    write_atomically(former, present.encode(), mode)
-    write_atomically(file, text.encode(), mode)
-    say(f"{file} now has the guard as its service `proxy`; {former} has HAProxy.", err=True)
 
 
 def stack_files_to_write(
@@ -161,8 +118,6 @@ def stack_files_to_write(
         )
         if not token.exists():
             contents[token] = secrets.token_urlsafe(32)
-    elif given.adds_guard_by_editing and has_guard(file):
-        del contents[file]  # it is as it was asked for, with the operator's edits
     return contents, {launcher.file: MODE, token: 0o600}
 
 
@@ -187,7 +142,7 @@ def next_steps(config: str, answers: Answers, launcher: Launcher | None) -> Iter
             yield f"  {encode.shell('ln', '-s', str(launcher.file.absolute()), '/usr/local/bin/')}"
         yield f"  {encode.shell(launcher.file.name, 'deploy')}"
     elif answers.stack:
-        yield f"  {program} init --existing --guard"
+        yield f"  {program} init --existing --write-stack"
     else:
         yield from (f"  {program} check", f"  {program} run")
 

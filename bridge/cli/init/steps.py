@@ -31,7 +31,6 @@ from bridge.config.load import configuration_of
 from bridge.config.yaml_file import parse_yaml_text
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.report.policy import rules
-from bridge.report.policy.script import default_policy_name_advice
 from bridge.setup.first_config import (
     PREFIX,
     Answers,
@@ -55,10 +54,6 @@ def initialize(options: Options, given: InitOptions) -> None:
     environment.warn_of_loopback_vault_address(answers)
     login = ExistingLogin()
     if given.existing:
-        for line in default_policy_name_advice(
-            configuration.desired.instance, configuration.settings.vault
-        ):
-            say(line, err=True)
         stack = init_stack.stack_name(Path(options.config), answers, given)
         login = find_existing_login(configuration, answers, given.docker_prefix, stack)
     # This may refuse a path, so it comes before any write.
@@ -66,9 +61,6 @@ def initialize(options: Options, given: InitOptions) -> None:
     launcher = init_stack.launcher_for(Path(options.config), answers, given)
     modes: dict[Path, int] = {}
     if launcher:
-        edits_stack = given.adds_guard_by_editing and stack_file.exists()
-        if edits_stack and not init_stack.has_guard(stack_file):
-            init_stack.replace_haproxy_with_guard(launcher)
         stack_files, modes = init_stack.stack_files_to_write(
             launcher, answers, given, configuration
         )

@@ -11,9 +11,7 @@ from bridge import encode
 from bridge.keys.durations import duration
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import (
-    DEFAULT_NAME_IN_VAULT,
     VaultSettings,
-    vault_policy_and_role_name,
 )
 from bridge.model.vault.policy_rule import Rule
 from bridge.report.policy.hcl import InexpressiblePolicy, VaultWrite
@@ -149,7 +147,6 @@ def setup_script(desired: Desired, vault: VaultSettings, kept: Sequence[Rule] = 
         f"# For the instance {desired.instance} they write",
         *(f"#   the policy {name}" for name in by_name | for_readers),
         *(encode.comment(f"  the role {path}") for path in roles),
-        *default_policy_name_advice(desired.instance, vault),
         "set -eu",
         *namespace_commands(vault),
     ]
@@ -219,18 +216,3 @@ def _login_setup_lines(desired: Desired, vault: VaultSettings, kept: Sequence[Ru
         encode.comment(f"  vault read -field=role_id {encode.shell(f'{role}/role-id')}"),
         encode.comment(f"  vault write -f -field=secret_id {encode.shell(f'{role}/secret-id')}"),
     ]
-
-
-def default_policy_name_advice(instance: str, vault: VaultSettings) -> Iterator[str]:
-    """Yield comments for the setup script that say how to keep using the default policy name.
-
-    They are yielded only if the script names the policy after the instance, and that differs from
-    the default name. An existing installation may be using the default name, so the comments tell
-    its operator to set ``vault.policy``.
-    """
-    if vault.policy == vault_policy_and_role_name(instance) != DEFAULT_NAME_IN_VAULT:
-        yield (
-            f"# If this bridge already uses the policy {DEFAULT_NAME_IN_VAULT}, set `vault.policy: "
-            f"{DEFAULT_NAME_IN_VAULT}` first"
-        )
-        yield "# to keep the existing names."

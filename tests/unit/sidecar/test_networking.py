@@ -54,7 +54,7 @@ def test_a_task_equals_its_stack_file(hosts):
     assert Networking.of_compose(service, definitions, "s") == Networking.of_task(task)
 
 
-def test_an_earlier_launchers_network_does_not_stop_the_upgrade(monkeypatch):
+def test_a_command_that_cannot_join_the_networks_only_warns(monkeypatch):
     monkeypatch.delenv("BRIDGE_STAND_IN", raising=False)
     finding = Finding(Level.ERROR, "secrets.db.precheck", "", Exit.HELD, unreachable="db")
     assert with_network_hint_if_unreachable(finding, Mock()).code == Exit.DONE

@@ -108,6 +108,27 @@ def test_only_generated_rules_of_the_status_page_are_updated(tmp_path, monkeypat
         assert deployment.haproxy_rules == {"status": (file, present, wanted)}
 
 
+@pytest.mark.parametrize(
+    ("in_file", "running", "is_refused"),
+    [
+        (GUARD_LABEL, None, False),
+        (GUARD_LABEL, GUARD_LABEL, False),
+        (GUARD_LABEL, "other", True),
+        ("other", None, True),
+        (None, None, False),  # the guard runs outside the stack
+    ],
+)
+def test_another_proxy_than_the_guard_is_seen(tmp_path, monkeypatch, in_file, running, is_refused):
+    init(tmp_path)
+    monkeypatch.setattr("bridge.sidecar.deployment.export_stack_environment", lambda _: None)
+    launcher = Launcher(tmp_path / "bridge.yaml", tmp_path / "bridge.yml", "b", "any")
+    proxy = {"proxy": {"deploy": {"labels": {in_file: "true"}}}} if in_file else {}
+    launcher.stack_file.write_text(yaml.safe_dump({"services": {"bridge": {"image": "a"}} | proxy}))
+    services = {"b_proxy": {"Spec": {"Labels": {running: "true"}}}} if running else {}
+    deployment = Deployment(MagicMock(services=lambda _: services), launcher, str(launcher.config))
+    assert deployment.has_other_proxy_than_guard == is_refused
+
+
 def service(update=None):
     spec = {"Name": "b", "TaskTemplate": {"ContainerSpec": {"Image": "new"}}}
     status = {"State": update} if update else None
@@ -259,9 +280,8 @@ def test_sync_goes_through_the_guard_or_does_not_run(launch, tmp_path, capfd):
 def _stack_service(name, config, previous, state):
     def spec(config):
         configs = [{"ConfigID": config, "File": {"Name": CONFIG_PATH_IN_TASK}}]
-        labels = {GUARD_LABEL: "true"} if name == "proxy" and config != "haproxy" else {}
         container = {"ContainerSpec": {"Configs": configs}}
-        return {"Name": f"s_{name}", "Labels": labels, "TaskTemplate": container}
+        return {"Name": f"s_{name}", "TaskTemplate": container}
 
     return {
         "Spec": spec(config),
@@ -275,9 +295,7 @@ def _stack_service(name, config, previous, state):
     [
         (("old", None, "rollback_completed"), ("new", "old", "completed"), ["s_proxy"], True),
         (("new", "old", "updating"), ("old", None, "rollback_completed"), ["s_bridge"], True),
-        (("old", None, "rollback_completed"), ("new", "haproxy", "completed"), ["s_proxy"], True),
         (("old", None, "rollback_completed"), ("old", None, "rollback_completed"), [], False),
-        (("new", "old", "completed"), ("haproxy", None, "rollback_completed"), [], False),
         # The bridge has updated its own service since, so a rollback would not help.
         (("new", "new", "completed"), ("old", None, "rollback_completed"), [], True),
     ],

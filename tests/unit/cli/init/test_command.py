@@ -12,7 +12,6 @@ from bridge.cli.init import questions
 from bridge.config import load
 from bridge.errors import ConfigError
 from bridge.setup.first_config import documented_stack_text
-from bridge.sidecar.guarding import is_guarded
 from bridge.sources.kv.source import KvPath
 from tests.unit.cli.init_options import ADDRESS, NONE
 
@@ -101,7 +100,7 @@ def test_missing_answers_are_prompted_on_a_terminal(
     config: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(questions, "on_terminal", lambda: True)
-    typed = [ADDRESS, "token", "machine", "kv", "wrong", "db=shop/db:password@api", ""]
+    typed = [ADDRESS, "token", "kv", "wrong", "db=shop/db:password@api", ""]
     result = _init(config, typed="\n".join(typed) + "\n")
     assert result.exit_code == 0, result.output
     configuration = load(str(config), {})
@@ -113,11 +112,11 @@ def test_missing_answers_are_prompted_on_a_terminal(
     assert "Address of Vault" not in result.stdout  # stdout may be redirected to a file
 
 
-def test_the_stack_is_offered_first(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_terminal_gets_the_stack_too(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(questions, "on_terminal", lambda: True)
-    result = _init(config, typed=f"{ADDRESS}\n\n\n\n\n")
+    result = _init(config, typed=f"{ADDRESS}\n\n\n\n")
     assert result.exit_code == 0, result.output
-    assert is_guarded(config.with_suffix(".yml").read_text())
+    assert _stack_of(config)["services"]["proxy"]["command"][0] == "guard"
 
 
 # --- an existing configuration --------------------------------------------------------------------
@@ -209,7 +208,6 @@ def test_own_config_names_change_only_with_the_content(written: Path) -> None:
     assert first.exit_code == 0, first.output
     names = yaml.safe_load(first.stdout)
     assert names["version"] == yaml.safe_load(documented_stack_text())["version"]
-    written.with_name("haproxy.cfg").write_text("left over\n")
     assert yaml.safe_load(_own(written).stdout) == names
     written.write_text(f"{WRITTEN}# a change\n")
     changed = yaml.safe_load(_own(written).stdout)["configs"]
