@@ -59,7 +59,8 @@ def _configuration(schema: Json) -> Iterator[str]:
     yield (
         "One YAML file: the one that `-c` names, else `$BRIDGE_CONFIG`, else"
         " `/etc/vault-bridge/bridge.yaml`. Unknown keys, keys given twice and wrong types are"
-        " refused. All errors are reported at once, each with its line and without its value. Files"
+        " refused. All errors are reported at once, each with its line and without its value."
+        " A conflict between two secrets or sections follows once each is valid by itself. Files"
         " that `*_file` keys name are read again when they are needed. Relative paths start at the"
         " configuration file's folder."
     )
@@ -244,8 +245,7 @@ def _log() -> Iterator[str]:
     yield (
         "One line for each fact, on stderr: JSON, or text on a terminal."
         " `--log-format json|text` or `$BRIDGE_LOG_FORMAT` chooses, and `--log-level"
-        " debug|info|warning|error` or `$BRIDGE_LOG_LEVEL` omits lines below a level. Names of"
-        " events and fields are [stable](../how-to/upgrade.md#compatibility-promise)."
+        " debug|info|warning|error` or `$BRIDGE_LOG_LEVEL` omits lines below a level."
         " [log-line.schema.json](../../config/log-line.schema.json) is the JSON Schema of a line."
         " No line contains a value, a lease id or an accessor."
     )
