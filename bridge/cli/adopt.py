@@ -76,13 +76,17 @@ def adopt(
     It refuses to adopt if none of them has Vault's current version, since services would be rolled
     to that one. So adopt before the running bridge reads the new entry of the configuration.
 
+    It also names each service that has one of these values in an environment variable, even inside
+    a URL. No former value counts as unused until that variable is changed or removed.
+
     The guard allows only the names that an entry below `secrets` gives. For others, such as those
     of a tree, `adopt` prints the entry to add.
 
     If Vault lacks the values, run it with `--copy` first. That reads each value from a running
     task, and writes it to the entry's path, byte for byte. It never changes an existing path. The
     entry of a binary value gets `decode: base64`. It exits with 3 if a value is left, and prints
-    the next step.
+    the next step. It copies the `adopt_variables` of an entry too, and prints the stack file's edit
+    that replaces them by secrets.
     """
     _refuse_conflicting_options(click.get_current_context().params)
     if copy or locate:

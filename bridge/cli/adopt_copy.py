@@ -16,6 +16,7 @@ from typing import IO, Any
 import click
 
 from bridge import encode
+from bridge.cli.adopt_edit import edits_for_variables
 from bridge.cli.output import say, write_atomically
 from bridge.cli.shared import DEFAULT_CONFIG, Options, print_json
 from bridge.cli.wait.environment import open_vault_with_user_token
@@ -26,13 +27,14 @@ from bridge.config.yaml_file import read_with_includes, yaml_text_with_key_added
 from bridge.errors import Exit, SwarmError
 from bridge.keys.vault_variables import VaultVariables
 from bridge.model.configuration.settings import DockerSettings, VaultSettings
-from bridge.model.content.payload import MAX_BYTES, Concealed
+from bridge.model.content.payload import MAX_BYTES, Concealed, fields_used
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.swarm.placement import Node
 from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.copy_values import (
+    Copyable,
     CopyOutcome,
     CopyResult,
     SwarmToVaultCopier,
@@ -40,6 +42,7 @@ from bridge.operate.copy_values import (
     auto_deletion_warning,
     require_kv2,
     values_in_use,
+    variables_in_use,
 )
 from bridge.runtime.processes import this_host, was_started_by_launcher
 from bridge.servers.swarm import Swarm
@@ -47,6 +50,13 @@ from bridge.servers.vault import Vault
 from bridge.sidecar.engine import SOCKET, open_engine
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.stack_file import read_stack
+
+_BEFORE_EDITS = """
+Extend the policy, and run `adopt`, `deploy` and `sync`. Then this edit ends the move of the
+variables, and restarts their services:
+"""
+_AFTER_EDITS = """
+`docker service rollback` and the stack file's history still have these values, so rotate them."""
 
 
 def copy_values(
@@ -57,13 +67,17 @@ def copy_values(
     if archives and not archived:
         say("Warning: --from got no tar archive with a file.", err=True)
     configuration = load(options.config, _environment_with_stack_vault_variables())
-    paths = _values_by_vault_path(read_values_in_use(configuration, names), names)
-    _warn_of_paths_in_default_mount(paths, configuration.settings.vault)
+    in_files = read_values_in_use(configuration, names)
 
     outcomes: list[CopyOutcome] = []
-    engine = _docker_settings_for_operator(configuration.settings.docker)
+    engine = docker_settings_for_operator(configuration.settings.docker)
     environ = _vault_variables_for_operator(configuration.settings.vault)
     with open_vault_with_user_token(environ) as vault, closing(Swarm(engine)) as swarm:
+        specs = [service["Spec"] for service in swarm.services()]
+        namespace = configuration.settings.vault.namespace
+        in_variables = variables_in_use(configuration.desired, specs, namespace)
+        paths = _values_by_vault_path([*in_files, *in_variables], names)
+        _warn_of_paths_in_default_mount(paths, configuration.settings.vault)
         for source in {source.mount: source for source in paths}.values():
             require_kv2(vault, source)
         copier = SwarmToVaultCopier(
@@ -83,21 +97,42 @@ def copy_values(
                 for outcome in results:
                     say(_describe_copy_outcome(outcome, dry_run=dry_run))
             _warn_if_vault_will_delete_copy(vault, source, results)
+        edits, has_all_edits = edits_for_variables(outcomes, specs, swarm, engine.host)
 
+    _print_result(options, names, outcomes, edits, dry_run=dry_run)
+    is_done = has_all_edits and all(each.result is not CopyResult.LEFT for each in outcomes)
+    return Exit.DONE if is_done else Exit.HELD
+
+
+def _print_result(
+    options: Options,
+    names: Collection[str],
+    outcomes: Sequence[CopyOutcome],
+    edits: Sequence[str],
+    *,
+    dry_run: bool,
+) -> None:
+    """Print the next step, or with ``--json`` the whole result."""
     next_step = _command_to_copy_from_other_nodes(outcomes, options.config, names, dry_run=dry_run)
     if options.as_json:
         documents = [_outcome_json(outcome) for outcome in outcomes]
-        print_json({"values": documents, "next_step": next_step, "dry_run": dry_run})
+        print_json(
+            {"values": documents, "next_step": next_step, "edits": edits, "dry_run": dry_run}
+        )
     elif next_step:
         say(f"\nTo copy the values that cannot be read from here, run:\n  {next_step}")
     elif not outcomes:
-        say("There is nothing to copy: no service has a hand-made Docker secret of these entries.")
-    return Exit.HELD if any(each.result is CopyResult.LEFT for each in outcomes) else Exit.DONE
+        say(
+            "There is nothing to copy: no service has a hand-made Docker secret or a variable of"
+            " these entries."
+        )
+    elif edits:
+        say("\n".join((_BEFORE_EDITS, "\n\n".join(edits), _AFTER_EDITS)))
 
 
 def _values_by_vault_path(
-    values: list[ValueInUse], names: Collection[str]
-) -> dict[Source, tuple[ValueInUse, ...]]:
+    values: list[Copyable], names: Collection[str]
+) -> dict[Source, tuple[Copyable, ...]]:
     """Return the paths of the named entries with all their values: a path is written only once."""
     by_path = group_by_key((value.secret.source, value) for value in values)
     named = (value.secret.source for value in values if not names or value.secret.name in names)
@@ -126,7 +161,7 @@ def _warn_if_vault_will_delete_copy(
         say(f"Warning: {warning}.", err=True)
 
 
-def _docker_settings_for_operator(configured: DockerSettings) -> DockerSettings:
+def docker_settings_for_operator(configured: DockerSettings) -> DockerSettings:
     """Return the configured engine, or in place of a guard the one that `docker` would use."""
     with closing(Swarm(configured)) as swarm:
         if GUARD_VERSION_KEY not in swarm.version():
@@ -174,7 +209,8 @@ def _command_to_copy_from_other_nodes(
     outcomes: Sequence[CopyOutcome], config: str, names: Collection[str], *, dry_run: bool
 ) -> str | None:
     """Return the command that repeats this one with the files of other nodes, if it needs any."""
-    values = [outcome.value for outcome in outcomes if outcome.needs_archive]
+    unread = (outcome.value for outcome in outcomes if outcome.needs_archive)
+    values = [value for value in unread if isinstance(value, ValueInUse)]
     if not values:
         return None
     arguments = [Launcher.of(os.environ).file.name if was_started_by_launcher() else "vault-bridge"]
@@ -194,24 +230,36 @@ def _describe_copy_outcome(outcome: CopyOutcome, *, dry_run: bool) -> str:
         text = f"already in {value.secret.source}"
     elif outcome.result is CopyResult.COPIED:
         verb = "would be copied" if dry_run else "copied"
-        text = f"{verb} to {value.secret.source}, field {value.content.field}"
+        text = f"{verb} to {value.secret.source}, field {_field_of(value)}"
     else:
         text = f"not copied: {outcome.message}{'' if outcome.edited else '.'}"
     if outcome.edited:
         verb = "would get" if dry_run else "gets"
         edit = f"its entry in {outcome.edited} {verb} `decode: base64`"
         text = f"{text}. It is binary, so {edit}."
-    return f"{value.docker.name}: {text}"
+    return f"{value.origin}: {text}"
+
+
+def _field_of(value: Copyable) -> str | None:
+    if isinstance(value, ValueInUse):
+        return value.content.field
+    return ", ".join(sorted(fields_used(value.content) or ()))
 
 
 def _outcome_json(outcome: CopyOutcome) -> dict[str, Any]:
     value = outcome.value
+    origin: dict[str, str | None]
+    if isinstance(value, ValueInUse):
+        origin = {"docker_secret": value.docker.name}
+    else:
+        variable = value.variable
+        origin = {"docker_secret": None, "service": variable.service, "variable": variable.name}
     return {
         "name": value.name,
-        "docker_secret": value.docker.name,
+        **origin,
         "mount": value.secret.source.mount,
         "path": value.secret.source.vault_path,
-        "field": value.content.field,
+        "field": _field_of(value),
         "result": outcome.result.value,
         "message": outcome.message,
         "edited": outcome.edited,

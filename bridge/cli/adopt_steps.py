@@ -2,11 +2,12 @@
 
 import os
 import time
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import closing
 from typing import Any
 
 from bridge.check.service_settings import check_for_harmful_restarts
+from bridge.cli.adopt_variables import describe_variables, find_variables
 from bridge.cli.output import say, say_nothing
 from bridge.cli.shared import Options, console, open_loop, print_json
 from bridge.config import Configuration
@@ -43,6 +44,7 @@ from bridge.report.terminal.rows import TerminalRow, print_rows
 from bridge.runtime.processes import this_account, was_started_by_launcher
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
+from bridge.setup.credential_variables import Variable
 from bridge.sidecar.guarding import SERVICE
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.stack_file import read_stack
@@ -65,8 +67,16 @@ def adopt_secrets(
         closing(Vault.for_command(configuration.settings.vault)) as vault,
     ):
         view = read_swarm_view(swarm, configuration.desired.instance, time.time())
+        in_variables, new_records = find_variables(configuration, view, names)
         adoptable, refused = _find_adoptable(
-            configuration, names, vault, swarm, view, patterns=patterns, config=options.config
+            configuration,
+            names,
+            vault,
+            swarm,
+            view,
+            patterns=patterns,
+            config=options.config,
+            in_variables=in_variables,
         )
         operator = Operator(swarm, configuration.desired, by=this_account())
         matches = {
@@ -74,13 +84,15 @@ def adopt_secrets(
         }
         restarts: tuple[str, ...] = ()
         if not options.as_json:
-            _print_comparisons(adoptable)
+            _print_comparisons(adoptable, in_variables)
             if adoptable:
                 requests = operator.adoption_requests(matches, reason)
                 restarts = _forecast_restarts(configuration, vault, requests, dry_run=dry_run)
         resolved = resolve_without_vault(configuration.desired, view)
         ids = {name: [each.docker.id for each in compared] for name, compared in adoptable.items()}
         print_each_finding(check_for_harmful_restarts(resolved, view, ids), console(stderr=True))
+        if not dry_run and (warning := operator.record_variables(new_records)):
+            say(warning, err=True)
         is_requested = bool(adoptable) and not dry_run
         if is_requested:
             print_progress = say_nothing if options.as_json else say
@@ -89,7 +101,7 @@ def adopt_secrets(
                 wait_for_request(
                     swarm, configuration.desired, name, timeout, show_progress=print_progress
                 )
-    _print_result(options, adoptable, refused, is_requested=is_requested)
+    _print_result(options, adoptable, refused, in_variables, is_requested=is_requested)
     return Exit.HELD if refused else Exit.DONE
 
 
@@ -119,6 +131,7 @@ def _print_result(
     options: Options,
     adoptable: Mapping[str, tuple[HandMadeComparison, ...]],
     refused: Mapping[str, str],
+    in_variables: Mapping[str, Sequence[Variable]],
     *,
     is_requested: bool,
 ) -> None:
@@ -138,7 +151,14 @@ def _print_result(
             name: [_comparison_json(compared) for compared in comparisons]
             for name, comparisons in adoptable.items()
         }
-        print_json({"secrets": secrets, "refused": refused, "asked": is_requested})
+        variables = [
+            {"name": name, "service": variable.service, "variable": variable.name}
+            for name, of_secret in in_variables.items()
+            for variable in of_secret
+        ]
+        print_json(
+            {"secrets": secrets, "variables": variables, "refused": refused, "asked": is_requested}
+        )
     else:
         for name, message in refused.items():
             say(f"{name} is left as it is: {message}", err=True)
@@ -158,6 +178,7 @@ def _find_adoptable(
     *,
     patterns: tuple[str, ...],
     config: str,
+    in_variables: Collection[str],
 ) -> tuple[dict[str, tuple[HandMadeComparison, ...]], dict[str, str]]:
     """Return the adoptable Docker secrets and the reasons for refusals, both by secret name."""
     desired, now = configuration.desired, time.time()
@@ -195,7 +216,7 @@ def _find_adoptable(
             continue
         if comparisons:
             adoptable[name] = comparisons
-        elif names:
+        elif names and name not in in_variables:
             refused[name] = _why_nothing_is_adopted(secrets[name], view, is_guarded=is_guarded)
         elif why := _describe_unadoptable_in_use(secrets[name], view):
             in_use = ", ".join(each.name for each in _unadoptable_secrets(secrets[name], view))
@@ -250,9 +271,11 @@ def _service_restart_message(services: Iterable[str]) -> str:
     return f"The bridge restarts {names} with Vault's value, as soon as it runs with this entry"
 
 
-def _print_comparisons(adoptable: Mapping[str, tuple[HandMadeComparison, ...]]) -> None:
-
-    if not adoptable:
+def _print_comparisons(
+    adoptable: Mapping[str, tuple[HandMadeComparison, ...]],
+    in_variables: Mapping[str, Sequence[Variable]],
+) -> None:
+    if not (adoptable or in_variables):
         say("There is nothing to adopt.")
     for name, comparisons in adoptable.items():
         say(name)
@@ -261,6 +284,8 @@ def _print_comparisons(adoptable: Mapping[str, tuple[HandMadeComparison, ...]]) 
             for e in comparisons
         )
         print_rows(rows, console())
+    for line in describe_variables(in_variables):
+        say(line)
 
 
 def _describe_adoption_effect(name: str, compared: HandMadeComparison) -> str:

@@ -13,7 +13,8 @@ import click
 from bridge.cli.output import say
 from bridge.cli.shared import Options, command, print_json, unreadable_as_usage_error
 from bridge.errors import ConfigError, ConfigProblem
-lazy from bridge.config import json_schema
+lazy from bridge.cli.config_variables import convert_variables
+lazy from bridge.config import Configuration, json_schema
 lazy from bridge.config.kv_mounts import DEFAULT_MOUNT, kv_mount_for_new_paths, kv_mounts
 lazy from bridge.config.load import configuration_of, load_without_vault
 lazy from bridge.config.one_file import merged_configuration, to_yaml, with_file_modes_as_strings
@@ -23,6 +24,7 @@ lazy from bridge.runtime.text_files import decode, read_bytes
 lazy from bridge.servers.swarm import Swarm
 lazy from bridge.setup import convert as conversion
 lazy from bridge.setup.convert import running_stack, stack_of
+lazy from bridge.setup.convert_variables import VariableConverter
 lazy from bridge.setup.stack_file import Stack
 
 
@@ -72,6 +74,18 @@ def show(options: Options, *, resolved: bool) -> None:
     is_flag=True,
     help="Write no `services`, so that the stack files alone decide who has a secret.",
 )
+@click.option(
+    "--take",
+    multiple=True,
+    metavar="VARIABLE",
+    help="Take this variable, even if it seems no credential: NAME or SERVICE:NAME, with any `*`.",
+)
+@click.option(
+    "--leave",
+    multiple=True,
+    metavar="VARIABLE",
+    help="Leave this variable where it is, unless --take names it; '*' leaves all.",
+)
 @click.pass_obj
 def convert(
     options: Options,
@@ -84,6 +98,8 @@ def convert(
     more: tuple[str, ...] = (),
     no_alias: bool = False,
     no_services: bool = False,
+    take: tuple[str, ...] = (),
+    leave: tuple[str, ...] = (),
 ) -> None:
     """Write entries for the secrets of running services, or a stack.
 
@@ -103,14 +119,21 @@ def convert(
     deploy without it. With --no-services it rotates the secret in whichever services have it, once
     it is adopted. Their files keep their names, owners and modes.
 
+    An environment variable gets an entry if it is named like a credential, has a password inside,
+    or has the value of a Docker secret. Vault gets each value once, so a URL with a password that
+    occurs elsewhere becomes a template. The variables that are taken and left are listed on stderr,
+    without their values.
+
     The result is a file for `include`, or the `secrets` of a configuration. Its paths in Vault are
     proposals, so correct them.
     """
     if re.search("[{}]", re.sub(r"\{(stack|name)\}", "", path)):
         raise click.UsageError("--path may have {stack} and {name}, and no other braces")
-    compose_stack = (
-        _read_running_stack(options, stack) if file is None else read_stack((file, *more), stack)
-    )
+    configuration = options.load(swarm_only=True) if file is None else None
+    if configuration:
+        compose_stack = _read_running_stack(configuration, stack)
+    else:
+        compose_stack = read_stack((str(file), *more), stack)
     if not compose_stack.name or "$" in compose_stack.name:
         raise click.UsageError("--stack is needed, as in `docker stack deploy -c FILE STACK`")
     if mount is None:
@@ -118,15 +141,19 @@ def convert(
     result = conversion.convert(
         compose_stack, mount, path, field, alias=not no_alias, services=not no_services
     )
+    converter = VariableConverter(
+        entries=result.secrets,
+        mount=mount,
+        path=path,
+        vault_field=field or "password",
+        alias=not no_alias,
+        take=take,
+        leave=leave,
+    )
+    convert_variables(converter, compose_stack, result.entry_names, configuration)
     _validate_secret_entries(result.secrets)
-    for note in result.notes:
+    for note in (*result.notes, *converter.notes):
         say(str(note), err=True)
-    for keys, why in (
-        (result.not_external, "they are not external"),
-        (result.unused, "no service here uses them"),
-    ):
-        if keys:
-            say(f"Left out, since {why}: {', '.join(keys)}", err=True)
     if len(result.secrets) > 1 and "{name}" not in path:
         say(
             "--path has no {name}, so all entries get the same value: correct their `kv`.", err=True
@@ -167,9 +194,8 @@ def proposed_mount(options: Options, remedy: str) -> str:
     return mount
 
 
-def _read_running_stack(options: Options, name: str) -> Stack:
+def _read_running_stack(configuration: Configuration, name: str) -> Stack:
     """Read the running services of a stack, or all if ``name`` is empty."""
-    configuration = options.load(swarm_only=True)
     with closing(Swarm(configuration.settings.docker)) as swarm:
         services = [service["Spec"] for service in swarm.services()]
         secrets = [secret["Spec"] for secret in swarm.secrets()]
@@ -180,9 +206,9 @@ def _read_running_stack(options: Options, name: str) -> Stack:
         raise click.UsageError(f"the swarm has no stack {name}; it has {present}")
     if is_guarded:
         say(
-            "The guard hides images, commands, mounts and secret drivers, so nothing warns of"
-            " Redis or of a plugin's secret. Look for them yourself, or use the launcher on a"
-            " manager.",
+            "The guard hides images, commands, variables, mounts and secret drivers, so no variable"
+            " is taken, and nothing warns of Redis or of a plugin's secret. Name the stack's"
+            " files, or use the launcher on a manager.",
             err=True,
         )
     return running_stack(services, secrets, configuration.desired, name or None)

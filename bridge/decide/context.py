@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from bridge.decide.hand_made import HandMadeSecret, find_hand_made_secrets
+from bridge.decide.hand_made import HandMade, find_hand_made_secrets
 from bridge.model.configuration.desired import Desired, Rollout
 from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
 from bridge.model.cycle.actions import Action, Chain, MintGeneration, backoff_key_of
@@ -88,17 +88,17 @@ class Context:
         return secret_names_by_hand_made_name(self.desired.secrets)
 
     @cached_property
-    def hand_made(self) -> tuple[HandMadeSecret, ...]:
+    def hand_made(self) -> tuple[HandMade, ...]:
         """The hand-made Docker secrets that may hold a former value of one of our secrets."""
         return tuple(
             find_hand_made_secrets(self.desired.secrets, self.unconfigured_versions, self.swarm)
         )
 
     @cached_property
-    def _hand_made_secrets_by_source(self) -> Mapping[Source, tuple[HandMadeSecret, ...]]:
+    def _hand_made_secrets_by_source(self) -> Mapping[Source, tuple[HandMade, ...]]:
         return group_by_key((source, each) for each in self.hand_made for source in each.sources)
 
-    def hand_made_secrets_of(self, source: Source) -> tuple[HandMadeSecret, ...]:
+    def hand_made_secrets_of(self, source: Source) -> tuple[HandMade, ...]:
         """Return the hand-made Docker secrets that may hold a former value of a Vault path."""
         by_source = self._hand_made_secrets_by_source
         # Most swarms have no hand-made secrets, so avoid the cost of hashing the source.

@@ -8,6 +8,8 @@ reports success only on positive evidence (I16).
 The rule still applies after the entry is removed from the configuration, for as long as its
 versions are stored and nobody runs ``forget``. The names to look for then come from those versions:
 the names of the secret's files, and any further names in the label ``hand_made``.
+
+The same holds for an environment variable in which ``adopt`` has found a value of the secret.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -19,6 +21,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.variables import VariableRecord
 from bridge.model.swarm.view import SwarmView, hand_made_secrets_in_use
 from bridge.model.versions.labels import HAND_MADE
 from bridge.model.versions.names import docker_base_name_of_file, is_named_like_hand_made_version
@@ -43,18 +46,38 @@ class HandMadeSecret:
     sources: frozenset[Source]
 
 
+@dataclass(frozen=True, kw_only=True, slots=True)
+class HandMadeVariable:
+    """A variable with a value of one of the bridge's secrets, which a spec or a task still has.
+
+    Attributes:
+        secret, sources: As for ``HandMadeSecret``.
+        is_in_spec: False if only tasks of an earlier spec have it.
+    """
+
+    secret: str
+    variable: VariableRecord
+    sources: frozenset[Source]
+    is_in_spec: bool
+
+
+type HandMade = HandMadeSecret | HandMadeVariable
+
+
 def find_hand_made_secrets(
     secrets: Sequence[DesiredSecret],
     unmapped: Mapping[str, Sequence[SecretVersion]],
     swarm: SwarmView,
-) -> Iterator[HandMadeSecret]:
-    """Yield the hand-made Docker secrets that may hold a former value of one of our secrets.
+) -> Iterator[HandMade]:
+    """Yield the hand-made Docker secrets and variables that may hold a former value of a secret.
 
     The configured ``secrets`` are searched first, and then the secrets that have left the
     configuration. ``unmapped`` has the versions of the latter, by secret name.
     """
     in_use = hand_made_secrets_in_use(secrets, swarm)
     for entry in secrets:
+        if entry.name in swarm.variables:
+            yield from _variables_in_use(entry.name, frozenset([entry.source]), swarm)
         under_alias = swarm.hand_made_secrets_with_alias_name(entry) if entry.aliases else ()
         if not under_alias and entry.name not in in_use:
             continue
@@ -69,10 +92,26 @@ def find_hand_made_secrets(
         if swarm.pending_request(RequestCommand.FORGET, name):
             continue
         sources = frozenset(version.identity.source for version in versions)
+        yield from _variables_in_use(name, sources, swarm)
         names = {n for v in versions for n in (*_base_names_of_files(v), *v.hand_made_names)}
         for docker_secret in swarm.hand_made_secrets_named(sorted(names)):
             yield HandMadeSecret(
                 secret=name, entry=None, docker_secret=docker_secret, sources=sources
+            )
+
+
+def _variables_in_use(
+    name: str, sources: frozenset[Source], swarm: SwarmView
+) -> Iterator[HandMadeVariable]:
+    for record in swarm.variables.get(name, ()):
+        service = swarm.service_by_name.get(record.service)
+        if service is None:
+            continue
+        is_in_spec = record.digest in service.variables
+        tasks = swarm.tasks_by_service.get(service.id, ())
+        if is_in_spec or any(task.unfinished and record.digest in task.variables for task in tasks):
+            yield HandMadeVariable(
+                secret=name, variable=record, sources=sources, is_in_spec=is_in_spec
             )
 
 
@@ -81,7 +120,7 @@ def _base_names_of_files(version: SecretVersion) -> list[str]:
 
 
 def record_hand_made_names(
-    versions: Sequence[SecretVersion], hand_made: Sequence[HandMadeSecret]
+    versions: Sequence[SecretVersion], hand_made: Sequence[HandMade]
 ) -> Iterator[Annotate]:
     """Yield an action that records the names of a secret's hand-made Docker secrets in a label.
 
@@ -95,6 +134,8 @@ def record_hand_made_names(
     usual = _base_names_of_files(newest)
     names = set()
     for each in hand_made:
+        if not isinstance(each, HandMadeSecret):
+            continue
         docker_name = each.docker_secret.name
         if each.secret == newest.secret and not any(
             is_named_like_hand_made_version(n, docker_name) for n in usual

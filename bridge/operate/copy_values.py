@@ -13,6 +13,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from itertools import chain
+from typing import Any
 from urllib.parse import quote
 
 from bridge import encode
@@ -31,7 +33,7 @@ from bridge.model.configuration.hand_made_names import (
     secret_names_by_hand_made_name,
 )
 from bridge.model.content.newlines import newline_variants
-from bridge.model.content.payload import MAX_BYTES, Concealed, render
+from bridge.model.content.payload import MAX_BYTES, Concealed, fields_used, render
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import mount_path_of
 from bridge.model.swarm.view import SwarmView
@@ -46,6 +48,7 @@ from bridge.servers.vault.documents import (
     mount_and_engine_type_of,
 )
 from bridge.servers.vault.session import data_of
+from bridge.setup.credential_variables import Variable, variables_in_spec
 from bridge.sources.kv.metadata import parse_kv_metadata, warning_if_deletion_is_scheduled
 
 
@@ -84,6 +87,69 @@ class ValueInUse:
     def content(self) -> Content:
         """The rules that turn Vault's fields into this file."""
         return self.secret.content.by_file[self.file]
+
+    @property
+    def origin(self) -> str:
+        """Where the value is now, for messages."""
+        return self.docker.name
+
+
+@dataclass(frozen=True, slots=True)
+class VariableInUse:
+    """A variable in an entry's ``adopt_variables`` that its service still has.
+
+    Attributes:
+        why_not_copied: Why its value cannot become the entry's; None if it can.
+    """
+
+    secret: DesiredSecret
+    variable: Variable
+    why_not_copied: str | None
+
+    @property
+    def name(self) -> str:
+        """The name of the entry."""
+        return self.secret.name
+
+    @property
+    def docker_name(self) -> str:
+        """The name under which a stack file gets the entry's Docker secret."""
+        return dict(self.secret.aliases).get("", self.secret.name)
+
+    @property
+    def content(self) -> Content:
+        """The rules that turn Vault's fields into the variable's value."""
+        return self.secret.content
+
+    @property
+    def origin(self) -> str:
+        """Where the value is now, for messages."""
+        return f"{self.variable.name} of {self.variable.service}"
+
+    def is_rendered_from(self, fields: Mapping[str, object]) -> bool:
+        """Return whether these fields give the entry exactly the variable's value."""
+        with suppress(ContentRefused):
+            return render(fields, self.content).reveal() == self.variable.value.encode()
+        return False
+
+
+type Copyable = ValueInUse | VariableInUse
+
+
+def variables_in_use(
+    desired: Desired, specs: Iterable[Mapping[str, Any]], namespace: str
+) -> Iterator[VariableInUse]:
+    """Yield each variable that a KV entry lists, unless it has moved already."""
+    by_place = {(v.service, v.name): v for spec in specs for v in variables_in_spec(spec)}
+    for secret in desired.secrets:
+        why = None
+        if secret.content.format not in (Format.RAW, Format.TEMPLATE) or secret.content.decode:
+            why = "its entry is neither one field of text nor a template"
+        elif secret.source.namespace != namespace:
+            why = "its entry has a namespace of its own"
+        for place in secret.adopt_variables:
+            if secret.kind == "kv" and place in by_place:
+                yield VariableInUse(secret, by_place[place], why)
 
 
 def values_in_use(
@@ -169,7 +235,7 @@ class CopyOutcome:
         needs_archive: Whether the next run needs its file from the node that has it.
     """
 
-    value: ValueInUse
+    value: Copyable
     result: CopyResult
     message: str | None = None
     edited: str | None = None
@@ -183,7 +249,7 @@ class _FieldToCopy:
     See ``CopyOutcome``.
     """
 
-    value: ValueInUse
+    value: Copyable
     text: str | None = None
     obstacle: str | None = None
     edited: str | None = None
@@ -247,7 +313,7 @@ class SwarmToVaultCopier:
     add_decode: Callable[[ValueInUse], str | None]
     dry_run: bool
 
-    def copy(self, source: Source, values: Sequence[ValueInUse]) -> list[CopyOutcome]:
+    def copy(self, source: Source, values: Sequence[Copyable]) -> list[CopyOutcome]:
         """Create a path with these values, or compare them with the path if it exists."""
         documents = KvDocumentStore(self.vault.session, source.mount)
         try:
@@ -262,7 +328,7 @@ class SwarmToVaultCopier:
         return [self._compare_with_existing_path(value, fields) for value in values]
 
     def _create_vault_path(
-        self, documents: KvDocumentStore, source: Source, values: Sequence[ValueInUse]
+        self, documents: KvDocumentStore, source: Source, values: Sequence[Copyable]
     ) -> Iterator[CopyOutcome]:
         for value in values:
             if value.why_not_copied:
@@ -270,10 +336,8 @@ class SwarmToVaultCopier:
                 if not all(other.why_not_copied for other in values):
                     message += " after the copy, with `vault kv patch`, which keeps other fields"
                 yield CopyOutcome(value, CopyResult.LEFT, message)
-        fields = [self._read_field(value) for value in values if not value.why_not_copied]
-
-        texts = _merge_texts_by_field_name(fields, values)
-        missing = ", ".join(field.value.docker.name for field in fields if field.obstacle)
+        fields, texts = self._read_fields(values)
+        missing = ", ".join(field.value.origin for field in fields if field.obstacle)
         if texts and not missing and not self.dry_run:
             documents.write(source.vault_path, texts, cas=0)
 
@@ -286,14 +350,27 @@ class SwarmToVaultCopier:
             else:
                 yield CopyOutcome(field.value, CopyResult.COPIED, edited=field.edited)
 
-    def _read_field(self, value: ValueInUse) -> _FieldToCopy:
+    def _read_fields(self, values: Sequence[Copyable]) -> tuple[list[_FieldToCopy], dict[str, str]]:
+        """Return the values that can be copied, with any obstacles, and the path's texts."""
+        copied = [value for value in values if not value.why_not_copied]
+        variables = [value for value in copied if isinstance(value, VariableInUse)]
+        # No task of a finished job has its file, but a variable may have the same value.
+        guesses = [form for each in variables for form in _forms_of(each.variable)]
+        files = (value for value in copied if isinstance(value, ValueInUse))
+        fields = [self._read_field(value, guesses) for value in files]
+        texts = _merge_texts_by_field_name(fields, values)
+        # A template comes last, since it does not tell its field's value for certain.
+        for value in sorted(variables, key=lambda value: value.content.template is not None):
+            obstacle = _add_text_of_variable(texts, value)
+            fields.append(_FieldToCopy(value, obstacle=obstacle))
+        return fields, texts
+
+    def _read_field(self, value: ValueInUse, guesses: Iterable[Concealed]) -> _FieldToCopy:
         field = _FieldToCopy(value)
-        data = self._first_value_equal_to_docker_secret(value, self.read_here(value))
+        data = self._first_equal_to_value_in_use(value, chain(guesses, self.read_here(value)))
         if data is None:
             field.needs_archive = bool(value.files)
-            data = self._first_value_equal_to_docker_secret(
-                value, [self.archived.get(value.docker.id)]
-            )
+            data = self._first_equal_to_value_in_use(value, [self.archived.get(value.docker.id)])
         if data is None:
             field.obstacle = _why_value_was_not_read(value)
             return field
@@ -309,13 +386,13 @@ class SwarmToVaultCopier:
         return field
 
     def _compare_with_existing_path(
-        self, value: ValueInUse, fields: dict[str, object] | None
+        self, value: Copyable, fields: dict[str, object] | None
     ) -> CopyOutcome:
         with suppress(ContentRefused):
             stored = render(fields or {}, value.content)
-            if self._first_value_equal_to_docker_secret(value, [stored]):
+            if self._first_equal_to_value_in_use(value, [stored]):
                 return CopyOutcome(value, CopyResult.PRESENT)
-            if self._first_value_equal_to_docker_secret(value, newline_variants(stored)):
+            if self._first_equal_to_value_in_use(value, newline_variants(stored)):
                 message = (
                     f"{value.secret.source} exists already, and differs only in a trailing newline."
                     f" {self._trailing_newline_hint(value, fields or {})}"
@@ -325,27 +402,54 @@ class SwarmToVaultCopier:
         message = f"{value.secret.source} exists already, and {state}"
         return CopyOutcome(value, CopyResult.LEFT, f"{message}. Give the entry another `path`")
 
-    def _trailing_newline_hint(self, value: ValueInUse, fields: dict[str, object]) -> str:
+    def _trailing_newline_hint(self, value: Copyable, fields: dict[str, object]) -> str:
         for setting in TrailingNewline:
             content = replace(value.content, trailing_newline=setting)
-            if self._first_value_equal_to_docker_secret(value, [render(fields, content)]):
+            if self._first_equal_to_value_in_use(value, [render(fields, content)]):
                 return f"Give the entry `trailing_newline: {setting.value}`"
         return "No `trailing_newline` makes them equal, so give the entry another `path`"
 
-    def _first_value_equal_to_docker_secret(
-        self, value: ValueInUse, candidates: Iterable[Concealed | None]
+    def _first_equal_to_value_in_use(
+        self, value: Copyable, candidates: Iterable[Concealed | None]
     ) -> Concealed | None:
         for data in candidates:
             # The engine takes empty data as "unchanged", and would confirm it for any secret.
             if data is None or not 0 < len(data.reveal()) <= MAX_BYTES:
                 continue
-            if self.swarm.holds(value.docker.id, value.docker.name, data):
+            if isinstance(value, VariableInUse):
+                if data.reveal() == value.variable.value.encode():
+                    return data
+            elif self.swarm.holds(value.docker.id, value.docker.name, data):
                 return data
         return None
 
 
+def _forms_of(variable: Variable) -> Iterator[Concealed]:
+    """Yield the bytes that a Docker secret with a variable's value, or its password, may have."""
+    for text in variable.texts:
+        data = Concealed(text.encode())
+        yield from (data, *newline_variants(data))
+
+
+def _add_text_of_variable(texts: dict[str, str], value: VariableInUse) -> str | None:
+    """Add any missing field that gives an entry its variable's value; else return the obstacle."""
+    if value.is_rendered_from(texts):
+        return None
+    variable = value.variable
+    inside = [text for each in variable.passwords for text in (each.value, each.written)]
+    for name in sorted((fields_used(value.content) or set()) - texts.keys()):
+        for text in (*inside, variable.value):
+            if value.is_rendered_from(texts | {name: text}):
+                texts[name] = text
+                return None
+    return (
+        "its entry would get another value. Correct the entry, or give this variable an entry with"
+        " a `path` of its own"
+    )
+
+
 def _merge_texts_by_field_name(
-    fields: Sequence[_FieldToCopy], values: Sequence[ValueInUse]
+    fields: Sequence[_FieldToCopy], values: Sequence[Copyable]
 ) -> dict[str, str]:
     """Return the texts of a path by field, and give those that do not fit an obstacle."""
     known_fields = {value.content.field for value in values}

@@ -28,6 +28,8 @@ from bridge.model.versions.names import (
     is_named_like_hand_made_version,
     is_valid_alias,
 )
+from bridge.setup.convert_variables import NO_STACK
+from bridge.setup.credential_variables import Variable, variables_in_spec
 from bridge.setup.redis import looks_like_redis, redis_warning, settings_as_in_compose
 from bridge.setup.stack_file import Locate, Stack, StackReference, StackSecret, require_resolved
 
@@ -40,13 +42,14 @@ _HEAD = """\
 """
 
 
-@dataclass(slots=True)
+@dataclass(kw_only=True, slots=True)
 class ConvertedSecrets:
     """The ``secrets`` section of a configuration, with notes for the user.
 
     Attributes:
         not_external, unused: Keys of the secrets that are left out.
         edits: For each key that names a version, the alias that the stack should name instead.
+        entry_names: The entries' names, by those of their Docker secrets.
     """
 
     secrets: dict[str, dict[str, Any]] = made_by(default_factory=dict)
@@ -54,6 +57,7 @@ class ConvertedSecrets:
     not_external: tuple[str, ...] = ()
     unused: tuple[str, ...] = ()
     edits: dict[str, str] = made_by(default_factory=dict)
+    entry_names: dict[str, str] = made_by(default_factory=dict)
 
     @property
     def text(self) -> str:
@@ -83,7 +87,7 @@ def convert(
             key for key, entry in stack.secrets.items() if entry.external and key not in used
         ),
     )
-    names = _entry_names_by_docker_name(used.values(), result.notes)
+    names = result.entry_names = _entry_names_by_docker_name(used.values(), result.notes)
     for name, kv_path in _vault_paths_by_entry(stack, names, path).items():
         kv = {"mount": mount, "path": kv_path}
         result.secrets[name] = (
@@ -239,9 +243,6 @@ def _add_services(result: ConvertedSecrets, stack: Stack, names: Mapping[str, st
 Spec = Mapping[str, Any]
 """The ``Spec`` of a service or a Docker secret, as the engine lists it."""
 
-_NO_STACK = "swarm"
-"""The ``{stack}`` in the path of a secret that belongs to no stack, or to several."""
-
 _BRIDGES_USER = "65532"
 _DEFAULT_FIELDS = {"uid": "0", "gid": "0", "mode": "0444"}
 
@@ -253,7 +254,7 @@ def running_stack(
     name: str | None,
 ) -> Stack:
     """Return the services of a stack, or all, with the hand-made secrets that need an entry."""
-    stack = Stack(name=name or _NO_STACK, is_running=True)
+    stack = Stack(name=name or NO_STACK, is_running=True)
     selected = [service for service in services if name in (None, stack_of(service))]
     selected.sort(key=lambda service: service["Name"])
     users = group_by_key((ref.secret_name, s) for s in selected for ref in _secret_references(s))
@@ -274,7 +275,16 @@ def running_stack(
             )
     for service in selected:
         _add_service(stack, service, keys)
+    stack.variables = {(v.service, v.name): v for v in _variables_of_applications(selected)}
     return stack
+
+
+def _variables_of_applications(services: Sequence[Spec]) -> Iterator[Variable]:
+    """Yield the variables of all services but bridges and their proxies."""
+    proxies = {f"{stack_of(service)}_proxy" for service in services if _is_a_bridge(service)}
+    for service in services:
+        if not _is_a_bridge(service) and service["Name"] not in proxies:
+            yield from variables_in_spec(service)
 
 
 def stack_of(service: Spec) -> str | None:
@@ -413,10 +423,16 @@ def _problem_factory_for(name: str) -> Locate:
 
 def next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
     """Yield the lines that tell the user what to do with the entries."""
+    for keys, why in (
+        (result.not_external, "they are not external"),
+        (result.unused, "no service here uses them"),
+    ):
+        if keys:
+            yield f"Left out, since {why}: {', '.join(keys)}"
     if not result.secrets and stack.is_running:
-        yield "No service uses a hand-made secret that needs an entry."
+        yield "No service uses a hand-made secret or a variable that needs an entry."
     elif not result.secrets:
-        yield "No service of this stack uses an external secret."
+        yield "No service of this stack uses an external secret, or a credential in a variable."
     if result.not_external:
         # Each deploy would write a non-external secret again, so it cannot be an alias.
         yield "Each deploy of a `file:` undoes an adoption."
@@ -426,8 +442,11 @@ def next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
             yield _external_secret_yaml_line(
                 key, stack.secrets[key].name or f"{stack.name}_{key}", stack
             )
-    if not result.secrets:
-        return
+    if result.secrets:
+        yield from _steps_for_entries(result, stack)
+
+
+def _steps_for_entries(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
     if any("services" in entry for entry in result.secrets.values()):
         yield (
             "A service listed in `services` gets its file back after a deploy that takes it away;"
@@ -444,8 +463,11 @@ def next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
         )
     if result.edits and stack.is_running:  # the swarm does not know the file's version
         yield "If the file's version is below 3.5, write `{external: {name: ALIAS}}` instead."
-    if stack.is_running:
+    if any("adopt_variables" in entry for entry in result.secrets.values()):
+        yield "`adopt --copy` prints the edit that takes the variables out of the services."
+    elif stack.is_running:
         yield "A service without a stack file needs no edit."
+    if stack.is_running:
         yield "The steps: docs/how-to/from-hand-rotation.md"
 
 

@@ -1,13 +1,15 @@
-"""Reads the secrets in a stack's files, merged as ``docker stack deploy`` merges them."""
+"""Reads the secrets and variables of a stack's files, merged as by ``docker stack deploy``."""
 
 import re
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.runtime.text_files import MIB
+from bridge.setup.credential_variables import Variable
 from bridge.setup.redis import looks_like_redis
 
 Key = tuple[str | int, ...]
@@ -17,6 +19,7 @@ Locate = Callable[[str], ConfigProblem]
 _UNSET = re.compile(r"\$\{(\w+)\}")
 _UNSET_VERSION = re.compile(r"[_.-](?:v\$\{\w+\}|\$\{(?:\w*_)?(?i:v|ver|rev|\w*version)\})\Z")
 _FILE_FIELDS = ("target", "uid", "gid", "mode")
+_ENV_FILE_NOTE = "it is not read: to find its credentials, convert the running stack"
 _NOT_FOLLOWED_NOTE = (
     "left out, since `docker stack deploy` does not support it. Name the output of"
     " `docker compose config` instead, as from `docker compose -p STACK config > merged.yml`"
@@ -79,6 +82,7 @@ class Stack:
         notes: Warnings about entries that Docker reads differently than they appear.
         unfollowed: The notes about ``include`` and ``extends``, whose files are not read.
         redis_servers: The services that seem to be Redis, or a fork of it.
+        variables: By service and name.
         is_running: Whether it was read from the swarm, so that its keys are Docker's own names.
     """
 
@@ -89,6 +93,7 @@ class Stack:
     notes: list[ConfigProblem] = field(default_factory=list)
     unfollowed: list[ConfigProblem] = field(default_factory=list, kw_only=True)
     redis_servers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
+    variables: dict[tuple[str, str], Variable] = field(default_factory=dict, kw_only=True)
     is_running: bool = field(default=False, kw_only=True)
 
     def add(
@@ -113,6 +118,10 @@ class Stack:
                 self.unfollowed.append(problem((*at, "extends"), _NOT_FOLLOWED_NOTE))
             if looks_like_redis(settings):
                 self.redis_servers[service] = partial(problem, at)
+            if "env_file" in settings:
+                self.notes.append(problem((*at, "env_file"), _ENV_FILE_NOTE))
+            for name, value in file.environment(settings, at).items():
+                self.variables[service, name] = Variable(service, name, value)
             references = file.references(settings, at)
             earlier = self.services.get(service)
             self.services[service] = (
@@ -188,6 +197,22 @@ class _ComposeFileParser:
         external = self._resolved_text(external, (*at, "external")).lower() in _TRUE
         name = self.text(name, (*at, "name")) or (key if external else "")
         return StackSecret(name, external, partial(self.problem, at))
+
+    def environment(self, service: Mapping[str, Any], at: Key) -> dict[str, str]:
+        written = service.get("environment") or {}
+        if isinstance(written, list):
+            entries = (str(entry).partition("=") for entry in written)
+            written = {name: value if sign else None for name, sign, value in entries}
+        if not isinstance(written, Mapping):
+            self.notes.append(self.problem((*at, "environment"), "left out: it lists no variables"))
+            return {}
+        variables = {}
+        for name, value in written.items():
+            # A variable without a value gets that of the shell.
+            variables[name] = f"${{{name}}}" if value is None else str(value)
+            with suppress(ConfigError):  # only the deploy needs the value, so it stays as written
+                variables[name] = self.text(variables[name], at)
+        return variables
 
     def references(self, service: Mapping[str, Any], at: Key) -> list[StackReference]:
         listed = service.get("secrets") or []

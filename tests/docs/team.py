@@ -145,7 +145,7 @@ class Team:
         assert self.site.refusals() == []
 
     def entries_file(self):
-        (file,) = self.site.manager.file("conf.d").iterdir()
+        (file,) = self.site.manager.file("").glob("moved-*.yaml")
         return file
 
     def move_in(self):

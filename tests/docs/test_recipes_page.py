@@ -6,7 +6,10 @@ import shutil
 from pathlib import Path
 
 import pytest
+import yaml
 
+from bridge.encode.yaml import escape_dollars
+from bridge.setup.stack_edit import EXPORT_SCRIPT
 from tests.docs.pages import blocks, commands_and_edits, instead, sections, yaml_blocks
 from tests.docs.reader import LOGIN, new_reader, reader
 from tests.support.lab import ROOT
@@ -46,20 +49,21 @@ def test_environment_variables_arrive_exactly(reader):
         pid = task["Status"]["ContainerStatus"]["PID"]
         environ = Path(f"/proc/{swarm.namespace}/root/proc/{pid}/environ").read_bytes().decode()
         pairs = dict(pair.partition("=")[::2] for pair in environ.split("\0"))
-        return pairs.get("SMTP_USER"), pairs.get("SMTP_PASSWORD")
+        return pairs.get("SMTP_PASSWORD")
 
     password = 'a "b" $HOME $(id) `id` \\n\n# c\n'
     (reader.folder / "password.txt").write_text(password)
     reader.sh("".join(mirror) + instead(deploy, _OFFLINE))
     swarm.wait_running("mail_mailer", 1)
-    eventually(lambda: variables() == ("shop", password))
+    eventually(lambda: variables() == password)
 
-    values = 'it\'s "me"\n', f"'{password}' ${{HOME}} \r\\"
-    reader.vault.write("secret", "shop/mailer", SMTP_USER=values[0], SMTP_PASSWORD=values[1])
-    assert "FormatCannotHold" in reader.sh("vault-bridge sync --json", 3)
-    reader.edit("    format: dotenv\n", yaml_blocks(recipe)[0])
+    password = f"'{password}' ${{HOME}} \r\\"
+    reader.vault.write("secret", "shop/mailer", password=password)
     reader.sh("vault-bridge sync")
-    assert variables() == values
+    eventually(lambda: variables() == password)
+    assert yaml.safe_load(deploy.split("YAML")[1][1:])["x-export-secrets"] == escape_dollars(
+        EXPORT_SCRIPT
+    )
 
 
 def test_one_file_from_several_paths_rolls_once(reader):

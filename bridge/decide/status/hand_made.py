@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision
-from bridge.decide.hand_made import HandMadeSecret
+from bridge.decide.hand_made import HandMade, HandMadeSecret, HandMadeVariable
 from bridge.decide.services.files import service_files_of
 from bridge.model.advice.step import SERVICE, Command, Shell, Step, Steps
 from bridge.model.advice.table import USE_ALIAS_IN_STACK_FILE
@@ -27,22 +27,33 @@ from bridge.model.swarm.stack_files import (
     condition_that_it_is_related,
     renaming_step,
 )
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import is_named_like_hand_made_version
 from bridge.model.versions.source import Source
 
+_ADVICE_FOR_VARIABLE = (
+    Step(
+        "move the variable in, and deploy the edit that `adopt --copy` prints",
+        page="how-to/from-hand-rotation.md#variables",
+    ),
+    Step("remove the variable", when="the service does not read it"),
+)
+
 
 def report_hand_made_secrets_in_use(
-    hand_made: Iterable[HandMadeSecret], instance: str, swarm: SwarmView
+    hand_made: Sequence[HandMade], instance: str, swarm: SwarmView
 ) -> Decision:
     """Report each service that uses a hand-made Docker secret which no rollout will replace.
 
     The report is a hold if the secret was rotated after that Docker secret was created, and
-    otherwise a notice. There is one report for each pair of secret and service.
+    otherwise a notice. There is one report for each pair of secret and service, and one for its
+    variables with the secret's value.
     """
     left_in_use: dict[tuple[str, str], list[HandMadeSecret]] = {}
     for each in hand_made:
+        if isinstance(each, HandMadeVariable):
+            continue
         if each.docker_secret.id in swarm.ids_being_adopted(each.secret):
             continue
         for service in swarm.services_by_secret.get(each.docker_secret.id, ()):
@@ -61,8 +72,35 @@ def report_hand_made_secrets_in_use(
             message=f"it has the hand-made {names}, which no rotation replaces",
             steps=_advice_for_hand_made_secret(kept[0], service, versions),
         )
-        if any(_was_rotated_since_creation_of(each.docker_secret, versions) for each in kept):
+        if any(_was_rotated_since(each.docker_secret.created, versions) for each in kept):
             message = f"it still has the hand-made {names}, although Vault has a newer value"
+            holds.append(replace(report, message=message))
+        else:
+            notices.append(report)
+    of_variables = _report_variables(hand_made, instance, swarm)
+    return Decision(holds=tuple(holds), notices=tuple(notices)) + of_variables
+
+
+def _report_variables(hand_made: Sequence[HandMade], instance: str, swarm: SwarmView) -> Decision:
+    holds: list[Hold] = []
+    notices: list[Hold] = []
+    in_specs = group_by_key(
+        ((each.secret, each.variable.service), each)
+        for each in hand_made
+        if isinstance(each, HandMadeVariable) and each.is_in_spec
+    )
+    for (name, service_name), variables in in_specs.items():
+        names = " and ".join(each.variable.name for each in variables)
+        report = Hold(
+            secret=name,
+            service=service_name,
+            reason=Reason.HAND_MADE_IN_USE,
+            message=f"it has the value in the variable {names}, which no rotation replaces",
+            steps=_ADVICE_FOR_VARIABLE,
+        )
+        versions = swarm.versions_of(instance, name)
+        if any(_was_rotated_since(each.variable.at, versions) for each in variables):
+            message = f"it still has a former value in the variable {names}"
             holds.append(replace(report, message=message))
         else:
             notices.append(report)
@@ -78,6 +116,16 @@ def hand_made_uses(name: str, source: Source | None, context: Context) -> tuple[
     for each in context.hand_made_secrets_of(source):
         if source.leased and each.secret != name:
             continue  # each secret of a role has credentials of its own
+        if isinstance(each, HandMadeVariable):
+            uses.append(
+                HandMadeUse(
+                    secret=each.secret,
+                    docker_name=f"variable {each.variable.name}",
+                    services=(each.variable.service,) if each.is_in_spec else (),
+                    has_alias_name=False,
+                )
+            )
+            continue
         docker_secret = each.docker_secret
         users = swarm.services_by_secret.get(docker_secret.id, ())
         under_alias = swarm.hand_made_secrets_with_alias_name(each.entry) if each.entry else ()
@@ -121,10 +169,8 @@ def _is_handled_by_rollout(
     return files.hold is not None or any(ref.secret_id == secret_id for ref in files.references)
 
 
-def _was_rotated_since_creation_of(
-    docker_secret: DockerSecret, versions: Sequence[SecretVersion]
-) -> bool:
-    """Return whether a secret got a new value after the hand-made ``docker_secret`` was created.
+def _was_rotated_since(since: float, versions: Sequence[SecretVersion]) -> bool:
+    """Return whether a secret got a new value after a time, in seconds since the epoch.
 
     ``versions`` are the secret's versions, newest first. If the bridge knows no former value to
     compare with, any later write to the Vault path counts as a new value.
@@ -134,7 +180,7 @@ def _was_rotated_since_creation_of(
         return False
     current, *older = usable
     if current.identity.source.leased:
-        return current.identity.version > 1 and current.created > docker_secret.created
+        return current.identity.version > 1 and current.created > since
 
     same_ids = version_ids_with_same_value(current, older)
     same = [v for v in usable if v.id in same_ids or v.identity == current.identity]
@@ -143,11 +189,11 @@ def _was_rotated_since_creation_of(
     has_replaced = bool(current.since and current.since.rotated)
     has_replaced |= any(version not in same and not version.adopted for version in older)
     if has_replaced:
-        return first.created > docker_secret.created
+        return first.created > since
     # Vault may have had a rotation before the bridge mirrored anything. Nobody has compared those
     # versions, so any later write counts.
     is_later_write = first.identity.version > 1 and not first.adopted
-    return is_later_write and parse_seconds(first.identity.created) > docker_secret.created
+    return is_later_write and parse_seconds(first.identity.created) > since
 
 
 def _advice_for_hand_made_secret(

@@ -205,7 +205,7 @@ USUAL_STEPS: Mapping[Reason, Steps] = {
         Step("write another value", Write(corrects=True)),
         Step("correct the keystore's `password_file`", needs=SourceTrait.CERTIFICATE),
         Step(
-            "replace `format: dotenv` by a template that quotes for the shell",
+            "give each variable a secret of its own",
             when="a shell reads the file",
             page="how-to/recipes.md#an-image-that-reads-only-environment-variables",
         ),

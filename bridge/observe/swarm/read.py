@@ -640,7 +640,8 @@ def _parse_task(raw: Json, down: Collection[str], node_ids: Collection[str] | No
     Args:
         node_ids: Ids of all nodes; None if some are not known.
     """
-    container = (raw.get("Spec") or {}).get("ContainerSpec") or {}
+    spec = raw.get("Spec") or {}
+    container = spec.get("ContainerSpec") or {}
     status = raw["Status"]
     container_status = status.get("ContainerStatus") or {}
     node = _interned_string(raw.get("NodeID") or "")
@@ -661,8 +662,8 @@ def _parse_task(raw: Json, down: Collection[str], node_ids: Collection[str] | No
         container=_interned_string(container_status.get("ContainerID") or ""),
         exit_code=int(container_status.get("ExitCode") or 0),
         slot=int(raw.get("Slot") or 0),
-        release=intern(release_hash_ignoring_force(raw.get("Spec") or {})),  # many tasks share one
-        force_counter=_force_update_counter({"TaskTemplate": raw.get("Spec")}),
-        variables=intern(variable_digests(raw.get("Spec") or {})),
+        release=intern(release_hash_ignoring_force(spec)),  # many tasks share one
+        force_counter=_force_update_counter({"TaskTemplate": spec}),
+        variables=intern(variable_digests(spec)),
         created=_parse_epoch_seconds(raw.get("CreatedAt")),
     )

@@ -16,6 +16,7 @@ from bridge.model.content.payload import Concealed
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import AdoptionMatch
+from bridge.model.swarm.variables import VariableRecord, variable_digest
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code, sync_exit_code
 from bridge.report.status.messages import message_and_step_lines
@@ -279,3 +280,34 @@ def test_the_plan_names_the_services_that_adopted_aliases_restart(is_listed):
     out = Console(file=io.StringIO(), width=200)
     print_status(stack.plan.conditions, out, stack.clock())
     assert "Unused: password of version 1 of db." in out.file.getvalue()
+
+
+def test_a_recorded_variable_is_in_use_until_no_task_has_it():
+    stack = Stack()
+    pay = stack.swarm.deploy("pay", 2, "pause", secrets=[])
+
+    def set_variables(*variables):
+        stack.swarm.edit(
+            pay, lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Env=list(variables))
+        )
+
+    set_variables("URL=db://u:p1@db")
+    record = VariableRecord("pay", "URL", variable_digest("URL", "db://u:p1@db"), stack.clock())
+    Operator(stack.swarm, stack.desired, clock=stack.clock).record_variables({"db": [record]})
+    stack.seconds_pass(10)
+    assert (stack.condition.state, stack.condition.reason) == (
+        State.SYNCED,
+        Reason.HAND_MADE_IN_USE,
+    )
+    stack.rotate("p2")
+    assert (stack.condition.state, former(stack)) == (State.HELD, "in use")
+
+    set_variables()
+    stack.cycle()
+    assert [use.services for use in stack.condition.hand_made] == [()]  # only its old tasks
+    stack.seconds_pass(30)
+    assert (former(stack), stack.condition.unused) == ("unused", (1,))
+
+    set_variables("URL=db://u:p1@db")  # as after `docker service rollback`
+    stack.seconds_pass(10)
+    assert (former(stack), stack.condition.unused) == ("in use", ())

@@ -1,0 +1,167 @@
+"""Writes the edit of a stack file by which services get their credentials' variables from secrets.
+
+Each secret is mounted under its variable's name. A shell exports the files that the stack file
+names, so a value is never parsed, and whoever writes Vault cannot set another variable.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from importlib.resources import files
+from textwrap import indent
+from typing import Any
+
+from bridge import encode
+from bridge.encode.yaml import escape_dollars, inline
+from bridge.model.swarm.service import STACK_LABEL
+from bridge.model.swarm.view import group_by_key
+
+Json = Mapping[str, Any]
+
+EXPORT_SCRIPT = (files("bridge.setup") / "templates/export_secrets.sh").read_text()
+_ANCHOR = "export-secrets"
+_SHELL = ("/bin/sh",)
+_STATIC_SHELL = ("/busybox", "sh")
+_STATIC_SHELL_MOUNT = "/bin/busybox:/busybox:ro"
+_HIDDEN = "AS_BEFORE"
+_LONGEST_COMMON_WORD = 8
+"""A password this short may well be the name of a program or a user too, as `postgres`."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ServiceToEdit:
+    """A service whose variables move.
+
+    Attributes:
+        image: The ``Config`` of its image.
+        secrets: The name of the Docker secret for each variable.
+        hidden: The values that must not be printed.
+    """
+
+    spec: Json = field(repr=False)
+    image: Json = field(repr=False)
+    has_shell: bool
+    secrets: Mapping[str, str]
+    hidden: Collection[str] = field(repr=False)
+
+    @property
+    def stack(self) -> str:
+        """The name of its stack; empty without one."""
+        return str((self.spec.get("Labels") or {}).get(STACK_LABEL, ""))
+
+    @property
+    def container(self) -> Json:
+        """Its ContainerSpec."""
+        return dict(self.spec["TaskTemplate"]["ContainerSpec"])
+
+    def _without_values(self, words: Sequence[str] | None) -> list[str]:
+        """Return a command of the spec, with a placeholder for each word that has a value."""
+        return [
+            _HIDDEN if word != EXPORT_SCRIPT and any(v in word for v in self.hidden) else word
+            for word in words or ()
+        ]
+
+    def _wrapped(self, command: Sequence[str]) -> list[str]:
+        """Return a command that first exports the secrets, also those of an earlier edit."""
+        names = list(self.secrets)
+        if EXPORT_SCRIPT in command:
+            earlier, *command = command[command.index(EXPORT_SCRIPT) + 1 :]
+            names = list(dict.fromkeys((*earlier.split(), *names)))
+        shell = _SHELL if self.has_shell else _STATIC_SHELL
+        return [*shell, "-c", EXPORT_SCRIPT, " ".join(names), *command]
+
+    @property
+    def entrypoint(self) -> list[str]:
+        """The new entrypoint, which starts the present one."""
+        present = self._without_values(self.container.get("Command"))
+        present = present or self.image.get("Entrypoint") or []
+        return self._wrapped(() if present == [""] else present)
+
+    @property
+    def command(self) -> list[str]:
+        """The image's command, if the service runs it: a new entrypoint would drop it."""
+        is_replaced = self.container.get("Command") or self.container.get("Args")
+        return [] if is_replaced else list(self.image.get("Cmd") or ())
+
+    @property
+    def health_check(self) -> list[str]:
+        """The command of the new health check, which does not pass the entrypoint; may be empty."""
+        test = self._without_values((self.container.get("Healthcheck") or {}).get("Test"))
+        match test or (self.image.get("Healthcheck") or {}).get("Test"):
+            case ["CMD", *command]:
+                return self._wrapped(command)
+            case ["CMD-SHELL", *command]:
+                return self._wrapped([*(self.image.get("Shell") or (*_SHELL, "-c")), *command])
+            case _:
+                return []
+
+
+def services_with_value_in_command(specs: Iterable[Json], values: Iterable[str]) -> list[str]:
+    """Return the services that have one of these values in their command or health check."""
+    values = [value for value in values if len(value) > _LONGEST_COMMON_WORD]
+    names = []
+    for spec in specs:
+        container = spec["TaskTemplate"].get("ContainerSpec") or {}
+        test = (container.get("Healthcheck") or {}).get("Test")
+        parts = (container.get("Command"), container.get("Args"), test)
+        if any(value in word for part in parts for word in part or () for value in values):
+            names.append(spec["Name"])
+    return sorted(names)
+
+
+def describe_edits(services: Iterable[ServiceToEdit]) -> Iterator[str]:
+    """Yield the edit of each stack's file, and a command for each service without a stack."""
+    for stack, of_stack in sorted(group_by_key((each.stack, each) for each in services).items()):
+        if stack:
+            yield "\n".join(_stack_file_lines(stack, of_stack))
+        else:
+            yield from (_update_command(service) for service in of_stack)
+
+
+def _stack_file_lines(stack: str, services: Sequence[ServiceToEdit]) -> Iterator[str]:
+    def listed(command: Iterable[str]) -> str:
+        words = (
+            f"*{_ANCHOR}" if word == EXPORT_SCRIPT else inline(escape_dollars(word))
+            for word in command
+        )
+        return f"[{', '.join(words)}]"
+
+    yield f"# Merge this into the file of the stack {stack}. Its `version` must be 3.4 or higher."
+    yield f"x-{_ANCHOR}: &{_ANCHOR} |"
+    yield indent(str(escape_dollars(EXPORT_SCRIPT)).rstrip(), "  ")
+    yield "services:"
+    for service in services:
+        yield f"  {inline(service.spec['Name'].removeprefix(f'{stack}_'))}:"
+        yield f"    # Remove from `environment` or `env_file`: {', '.join(service.secrets)}"
+        if _HIDDEN in (*service.entrypoint, *service.health_check):
+            yield f"    # For {_HIDDEN}, put the word that the file has now. It may have a value."
+        yield f"    entrypoint: {listed(service.entrypoint)}"
+        if service.command:
+            yield f"    command: {listed(service.command)}"
+        if service.health_check:
+            yield "    healthcheck:"
+            yield f"      test: {listed(['CMD', *service.health_check])}"
+        if not service.has_shell:
+            yield "    volumes:"
+            yield f"      - {_STATIC_SHELL_MOUNT}"
+        yield "    secrets:"
+        for variable, secret in service.secrets.items():
+            yield f"      - {inline({'source': secret, 'target': variable})}"
+    yield "secrets:"
+    for secret in sorted({secret for each in services for secret in each.secrets.values()}):
+        yield f"  {inline(secret)}: {{external: true}}"
+
+
+def _update_command(service: ServiceToEdit) -> str:
+    options = {"--entrypoint": service.entrypoint, "--args": service.command}
+    options["--health-cmd"] = service.health_check
+    words = ["docker", "service", "update"]
+    for variable, secret in service.secrets.items():
+        words += ("--env-rm", variable, "--secret-add", f"source={secret},target={variable}")
+    if not service.has_shell:
+        words += ("--mount-add", "type=bind,source=/bin/busybox,target=/busybox,readonly")
+    for option, command in options.items():
+        if command:
+            words += (option, encode.shell(*command))
+    name = service.spec["Name"]
+    note = f", with its present word for {_HIDDEN}" if _HIDDEN in " ".join(words) else ""
+    return f"# {name} has no stack file, so run this{note}:\n{encode.shell(*words, name)}"

@@ -1,0 +1,16 @@
+set -ef  # exports the secrets that are named in $0, and starts the command
+for _name in $0; do
+  _value=$(cat "/run/secrets/$_name" && echo .)
+  case $_name in
+    [0-9]* | *[.-]*) set -- "$_name=${_value%.}" "$@" ;;
+    *) export "$_name=${_value%.}" ;;
+  esac
+done
+_all=$(tr ' \t\n\0' '\1\2\3 ' </proc/$$/environ)
+for _each in $_all; do  # some shells drop variables such as discovery.type
+  case ${_each%%=*} in [0-9]* | *[!A-Za-z0-9_]*)
+    _value=$(printf %s. "$_each" | tr '\1\2\3' ' \t\n')
+    set -- "${_value%.}" "$@" ;;
+  esac
+done
+exec env -- "$@"

@@ -1,0 +1,117 @@
+"""Values in environment variables: their copy to Vault, and their use in a half-moved stack.
+
+``Lab`` searches all output for the values.
+"""
+
+import json
+import subprocess
+
+import pytest
+import yaml
+
+from tests.integration.vault_status import enable, wait
+from tests.support.processes import eventually
+
+pytestmark = pytest.mark.delivery
+
+FREED = "No task has the former value"
+
+
+def as_operator(lab, *words, code=0):
+    environ = {"VAULT_ADDR": lab.vault_address, "VAULT_TOKEN": lab.vault.token}
+    result = lab.run(*words, code=code, DOCKER_HOST=lab.swarm.host, **environ)
+    return result.stdout, result.stderr
+
+
+def set_variables(lab, service, *variables):
+    def change(spec):
+        spec["TaskTemplate"]["ContainerSpec"]["Env"] = list(variables)
+
+    lab.swarm.update_service(lab.name(service), change)
+
+
+def test_a_password_in_a_url_is_in_use_until_that_variable_changes(lab):
+    password = lab.rotate("key")
+    url = f"DATABASE_URL=postgresql://shop:{password}@db/shop"
+    lab.swarm.create_secret(lab.name("key_v1"), password.encode())
+    lab.service("backup", replicas=1, secrets=[(lab.name("key_v1"), "key")])
+    lab.service("web", replicas=1, Env=[url, "LOG_LEVEL=info"])
+    lab.secret("key", {})
+    web = lab.name("web")
+    lab.behind_guard()
+    enable(lab, lab.mount, trigger=False)
+
+    assert "DATABASE_URL" in lab.cli("check", "--docker-host", lab.swarm.host, code=None)
+    assert "the guard hides variables" in lab.run("adopt", "--dry-run").stderr
+    assert f"DATABASE_URL of {web}" in as_operator(lab, "adopt")[0]
+    lab.start().wait_for("wish_done")
+    lab.cli("sync")
+    assert lab.status()["key"]["reason"] == "HandMadeInUse"
+
+    new = lab.rotate("key")
+    eventually(lambda: lab.swarm.read(lab.name("backup"), "key") == [new])
+    set_variables(lab, "web", url, "LOG_LEVEL=debug")
+    lab.cli("sync", code=None)
+    output = " ".join(wait(lab, "--until", "unused", "--timeout", "5s", code=3).split())
+    assert FREED not in output
+    assert "DATABASE_URL" in output
+    assert web in lab.cli("status", lab.name("key"), code=3)
+
+    set_variables(lab, "web", "DATABASE_URL=postgresql://db/shop", "LOG_LEVEL=debug")
+    eventually(lambda: FREED in wait(lab, "--until", "unused", code=None))
+    lab.swarm.roll_back(web)
+    eventually(lambda: FREED not in wait(lab, "--until", "unused", "--timeout", "2s", code=None))
+
+
+def test_a_service_without_a_stack_moves_by_the_printed_command(lab):
+    password, key = f"{lab.canary()}/", f"{lab.canary()} 'ä' $x\n"
+    url = f"postgresql://shop:{password[:-1]}%2F@db/shop"
+    lab.swarm.create_secret(lab.name("db_v1"), f"{password}\n".encode())
+    lab.service("backup", replicas=0, secrets=[(lab.name("db_v1"), "db")])  # no task has the file
+    variables = {"DATABASE_URL": url, "API_KEY": key, "discovery.type": "single node"}
+    check = {"Test": ["CMD-SHELL", 'test -n "$API_KEY"'], "Interval": 10**9 // 2}
+    web = lab.name("web")
+    lab.service(
+        "web", replicas=1, Env=[f"{n}={v}" for n, v in variables.items()], Healthcheck=check
+    )
+
+    options = ("--mount", lab.mount, "--path", "{name}", "--no-services", "--leave", "*")
+    options += ("--take", f"{web}:[AD]*")
+    entries = yaml.safe_load(as_operator(lab, "config", "convert", *options)[0])["secrets"]
+    for name, own in {"db": lab.name("db"), "key": "api_key", "url": "database_url"}.items():
+        lab.secret(name, {}, **entries[own])
+
+    dry_run = json.loads(as_operator(lab, "adopt", "--copy", "--dry-run", "--json")[0])
+    assert [value["result"] for value in dry_run["values"]] == ["copied"] * 3
+    as_operator(lab, "adopt", "--copy")
+    repeated = json.loads(as_operator(lab, "adopt", "--copy", "--json")[0])
+    assert [value["result"] for value in repeated["values"]] == ["present"] * 3
+    paths = lab.vault.call("LIST", f"{lab.mount}/metadata")["data"]["keys"]
+    assert sorted(paths) == sorted(["api_key", lab.name("db")])
+
+    lab.cli("adopt", lab.name("db"), lab.name("key"), lab.name("url"))
+    lab.cli("sync")
+    (edit,) = repeated["edits"]
+    script = edit.replace("docker service update", "docker service update -q --no-resolve-image")
+    environ = {"DOCKER_HOST": lab.swarm.host, "PATH": "/usr/local/bin:/usr/bin:/bin"}
+    subprocess.run(["sh", "-c", script], env=environ, check=True)
+
+    spec = lab.swarm.service(web)["Spec"]["TaskTemplate"]["ContainerSpec"]
+    assert spec["Env"] == ["discovery.type=single node"]
+    (exported,) = lab.swarm.run(web, "cat", "/proc/1/environ")
+    assert {f"{n}={v}" for n, v in variables.items()} <= set(exported.split("\0"))
+    lab.cli("sync")
+    assert {secret["reason"] for secret in lab.status().values()} == {"UpToDate"}
+
+
+def test_variables_that_differ_are_not_copied_to_one_path(lab):
+    for service in ("a", "b"):
+        lab.service(service, replicas=0, Env=[f"KEY={lab.canary()}"])
+    lab.secret("key", {}, adopt_variables={lab.name("a"): ["KEY"], lab.name("b"): ["KEY"]})
+    output, _ = as_operator(lab, "adopt", "--copy", code=3)
+    assert output.count("not copied") == 2
+    assert "docker service update" not in output
+
+    lab.rotate("key")  # which is the first version only if nothing was copied
+    assert lab.vault.get(f"{lab.mount}/data/key")["metadata"]["version"] == 1
+    assert "does not have this value" in as_operator(lab, "adopt", "--copy", code=3)[0]
