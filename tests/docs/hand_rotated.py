@@ -16,7 +16,7 @@ def install(site):
     """Follow the page's installation, with short waits."""
     section = sections(PAGE)["Install the bridge"]
     (commands,) = blocks(section)
-    init, _, deploy = instead(commands, {"make install": INSTALL}).strip().rpartition("\n")
+    init, _, deploy = instead(commands, {"sh image/install.sh": INSTALL}).strip().rpartition("\n")
     site.sh(init)
     site.hurry()
     site.manager.edit("bridge.yaml", "# at_rest: 30s", "at_rest: 1s")

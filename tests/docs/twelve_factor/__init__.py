@@ -1,0 +1,1 @@
+"""A Django application that reads its credentials only from environment variables."""
