@@ -23,6 +23,12 @@ lazy from bridge.cli.adopt_steps import adopt_secrets
     " Behind the guard, list them in `adopt_names` instead.",
 )
 @click.option(
+    "--discard",
+    multiple=True,
+    metavar="DOCKER_SECRET",
+    help="Let an alias replace this hand-made Docker secret, although Vault lacks its value.",
+)
+@click.option(
     "--dry-run", is_flag=True, help="Show what would be adopted or copied, and write nothing."
 )
 @click.option(
@@ -56,6 +62,7 @@ def adopt(
     reason: str,
     wait: bool,
     timeout: float,
+    discard: tuple[str, ...] = (),
     locate: bool = False,
     copy: bool = False,
     archives: IO[bytes] | None = None,
@@ -65,8 +72,8 @@ def adopt(
     Without NAME it looks at all secrets of the configuration. It compares each hand-made NAME_vN
     with the versions in Vault. The engine does that without revealing the value. A Docker secret
     with the content of a version becomes that version. A secret that matches no version is never
-    removed, and `rollback NAME --to DOCKER_SECRET` returns to it. The exception is one with the
-    name of an `alias`, which the first switch replaces.
+    removed, and `rollback NAME --to DOCKER_SECRET` returns to it. If it has the name of an `alias`,
+    the first switch would replace it, so `adopt` refuses the entry unless `--discard` names it.
 
     That restarts no service, unless the secret has several files or a lease. Such a secret only
     takes over the names of its aliases, and their services are restarted with Vault's value. So is
@@ -99,6 +106,7 @@ def adopt(
             options,
             names,
             patterns=patterns,
+            discard=discard,
             dry_run=dry_run,
             reason=reason,
             wait=wait,

@@ -55,6 +55,7 @@ def adopt_secrets(
     names: tuple[str, ...],
     *,
     patterns: tuple[str, ...],
+    discard: tuple[str, ...],
     dry_run: bool,
     reason: str,
     wait: bool,
@@ -75,8 +76,9 @@ def adopt_secrets(
             swarm,
             view,
             patterns=patterns,
-            config=options.config,
             in_variables=in_variables,
+            discard=discard,
+            config=options.config,
         )
         operator = Operator(swarm, configuration.desired, by=this_account())
         matches = {
@@ -177,6 +179,7 @@ def _find_adoptable(
     view: SwarmView,
     *,
     patterns: tuple[str, ...],
+    discard: tuple[str, ...],
     config: str,
     in_variables: Collection[str],
 ) -> tuple[dict[str, tuple[HandMadeComparison, ...]], dict[str, str]]:
@@ -207,6 +210,7 @@ def _find_adoptable(
                 now,
                 patterns=patterns,
                 owners=owners,
+                discard=discard,
             )
         except (CannotAdopt, VaultRefused, NotGranted) as error:
             # other secrets can still be adopted
@@ -292,7 +296,8 @@ def _describe_adoption_effect(name: str, compared: HandMadeComparison) -> str:
     """Describe the effect of adopting a Docker secret, and name the services that use it."""
     if compared.only_alias:
         restart = f" {_service_restart_message(compared.services)}." if compared.services else ""
-        return f"becomes the alias.{restart} Its own value is lost then."
+        fate = "Its own value is lost then" if compared.would_be_lost else "Vault has its value"
+        return f"becomes the alias.{restart} {fate}."
     if compared.equal:
         description = f"matches version {compared.equal.version} in Vault" + (
             ", the current one" if compared.current else ""

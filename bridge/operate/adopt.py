@@ -68,6 +68,7 @@ class HandMadeComparison:
         is_alias: Whether it has the name of an alias, so that the first switch removes it.
         only_alias: Whether it becomes no version, and only gives its name to the alias.
         near: The newest version from which it differs only in a trailing newline, if any.
+        is_file_in_vault: Whether it is ``only_alias``, and a version in Vault has that file.
     """
 
     docker: DockerSecret
@@ -78,15 +79,22 @@ class HandMadeComparison:
     is_alias: bool = False
     only_alias: bool = False
     near: MatchExceptForNewline | None = None
+    is_file_in_vault: bool = False
+
+    @property
+    def would_be_lost(self) -> bool:
+        """Whether the first switch would remove the only known copy of its value."""
+        return self.is_alias and not (self.equal or self.same or self.near or self.is_file_in_vault)
 
     @property
     def adopted(self) -> AdoptionMatch:
         """The entry for this Docker secret in an ``adopt`` request."""
         same = self.same.id if self.same else ""
         alike = self.near.docker_id if self.near else None
+        match = AdoptionMatch(self.docker.id, same=same, alike=alike, may_remove=self.is_alias)
         if self.equal is None:
-            return AdoptionMatch(self.docker.id, same=same, alike=alike)
-        return AdoptionMatch(self.docker.id, self.equal.version, self.equal.created, same, alike)
+            return match
+        return replace(match, version=self.equal.version, created=self.equal.created)
 
 
 def adoptable_secrets(
@@ -118,6 +126,7 @@ def compare_with_vault(
     *,
     patterns: Collection[str] = (),
     owners: Mapping[str, str] | None = None,
+    discard: Collection[str] = (),
 ) -> tuple[HandMadeComparison, ...]:
     """Return the hand-made Docker secrets of a secret, newest first; empty if there are none.
 
@@ -125,17 +134,16 @@ def compare_with_vault(
         patterns: Patterns of further names, besides ``NAME``, ``NAME_vN`` and ``adopt_names``.
         owners: The secret that the configuration gives a Docker secret to, by its name. With an
             entry ``db_v2``, the Docker secret of that name is no version of ``db``.
+        discard: Names of the Docker secrets whose values the operator has agreed to lose.
 
     Raises:
-        CannotAdopt: They cannot be adopted, or none of them has Vault's current version, so that
-            adopting them would roll services.
+        CannotAdopt: They cannot be adopted. Or none of them has Vault's current version, so that
+            adopting them would roll services. Or the switch of an alias would lose a value.
         VaultError, SwarmError: A server gives no usable answer.
     """
     if why_not_adoptable(secret) and (aliases := list(hand_made_aliases(instance, secret, view))):
-        return tuple(
-            replace(_without_match(docker, secret, view), is_alias=True, only_alias=True)
-            for _, docker in aliases
-        )
+        compared = [_compare_alias(secret, *alias, servers, view, now) for alias in aliases]
+        return _refuse_loss_of_value(compared, discard)
     hand_made = adoptable_docker_secrets(
         secret, instance, view, patterns=patterns, owners=owners or {}
     )
@@ -154,7 +162,44 @@ def compare_with_vault(
     unmatched = sorted(hand_made, key=lambda each: -len(view.services_by_secret.get(each.id, ())))
     results = {docker.id: _without_match(docker, secret, view) for docker in hand_made}
     _match_versions(secret, unmatched, *servers, mirrored, results, now)
-    return tuple(results.values())
+    return _refuse_loss_of_value(results.values(), discard)
+
+
+def _refuse_loss_of_value(
+    comparisons: Collection[HandMadeComparison], discard: Collection[str]
+) -> tuple[HandMadeComparison, ...]:
+    lost = [c.docker.name for c in comparisons if c.would_be_lost and c.docker.name not in discard]
+    if lost:
+        options = " ".join(f"--discard {name}" for name in lost)
+        raise CannotAdopt(
+            f"the bridge would remove the hand-made {', '.join(lost)} to put an alias there, and"
+            " Vault does not have that value. To keep it, give the entry an `alias` of another name."
+            f" If nobody needs it once the services have left it, repeat `adopt` with `{options}`"
+        )
+    return tuple(comparisons)
+
+
+def _compare_alias(
+    secret: DesiredSecret,
+    file: str,
+    docker: DockerSecret,
+    servers: tuple[Vault, Swarm],
+    view: SwarmView,
+    now: float,
+) -> HandMadeComparison:
+    """Compare a Docker secret that can only become the alias of one file with that file."""
+    (vault, swarm), source = servers, secret.source
+    result = replace(_without_match(docker, secret, view), only_alias=True)
+    if secret.leased:
+        return result  # Vault issues other credentials
+    entry = replace(secret, content=secret.content.by_file[file])
+    document = kind_of(source).read_metadata(vault, source, with_retries=True)
+    for identity in source.versions(document, now):
+        data, _ = _render_version(vault, entry, identity, needed=False)
+        forms = (data, *newline_variants(data)) if data is not None else ()
+        if any(swarm.holds(docker.id, docker.name, form) for form in forms):
+            return replace(result, is_file_in_vault=True)
+    return result
 
 
 def _without_match(

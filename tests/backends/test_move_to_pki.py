@@ -138,7 +138,8 @@ def test_with_aliases_and_the_unchanged_stack(lab, move):
     shop, by_hand = move.shop, move.shop.held()
     move.configure(keys)
     grant(lab)
-    lab.cli("adopt", lab.name("tls"))
+    discard = [f"--discard={lab.name(key)}" for key in PAIR.values()]
+    lab.cli("adopt", lab.name("tls"), *discard)
     assert move.sync() != by_hand
     newest = move.gain_a_name_and_change_the_issuer(keys)
 

@@ -27,7 +27,11 @@ def test_a_hand_made_secret_is_replaced_only_after_adopt(lab):
     assert f"vault-bridge adopt {lab.name('db')}" in lab.cli("status", lab.name("db"), code=None)
     assert _read_by_new_service(lab, "early", "db") == [by_hand]
 
-    output = " ".join(lab.cli("adopt").split())
+    assert f"--discard {lab.name('db')}" in lab.run("adopt", code=3).stderr
+    lab.sync()
+    assert _read_by_new_service(lab, "unchanged", "db") == [by_hand]
+
+    output = " ".join(lab.cli("adopt", "--discard", lab.name("db")).split())
     assert "The first rotation replaces it" in output
     assert "kept" not in output
     lab.sync()
@@ -35,6 +39,17 @@ def test_a_hand_made_secret_is_replaced_only_after_adopt(lab):
     lab.sync()
     assert _read_by_new_service(lab, "late", "db") == [value]
     assert set(lab.swarm.read(lab.name("early"), "db")) == {value}
+
+
+@pytest.mark.parametrize("is_in_vault", [False, True])
+def test_a_hand_made_file_becomes_an_alias_only_if_vault_has_its_value(lab, is_in_vault):
+    lab.behind_guard()
+    value, alias = lab.rotate("db"), lab.name("db_password")
+    by_hand = lab.swarm.create_secret(alias, (value if is_in_vault else lab.canary()).encode())
+    lab.secret("db", {}, files={"password": {"field": "password"}}, alias=True)
+    lab.run("adopt", code=0 if is_in_vault else 3)
+    lab.cli("sync", code=None)
+    assert (lab.swarm.secret(alias)["ID"] != by_hand) == is_in_vault
 
 
 def test_the_alias_of_a_static_pair_logs_in_after_a_rotation(lab, leased_database):

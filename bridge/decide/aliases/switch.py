@@ -7,6 +7,7 @@ service's spec names `db`, so the switch waits until the rollout has moved all s
 """
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import chain
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
@@ -45,7 +46,7 @@ from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS, Service, Serv
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
-from bridge.model.versions.labels import ALIASED
+from bridge.model.versions.labels import ALIASED, MAY_REMOVE
 
 
 def plan_alias_switches(
@@ -216,6 +217,7 @@ class _AliasSwitch:
             self._missing_value_hold()
             or self._pause_or_window_hold()
             or self._hold_if_alias_in_use(updated)
+            or self._hold_if_alias_is_only_copy()
         )
         if hold is None:
             aliases = self._aliases
@@ -288,6 +290,27 @@ class _AliasSwitch:
             if self._outdated_alias_ids & unrecorded.keys():
                 message = "the bridge has yet to label its present version"
                 return self._make_hold(message, waits=True)
+        return None
+
+    def _hold_if_alias_is_only_copy(self) -> Hold | None:
+        """Return a hold if the switch would remove a hand-made value that Vault may not have.
+
+        `adopt` refuses such an alias. But an entry can get its `alias` after the adoption.
+        """
+        for alias in self._aliases.outdated:
+            version = self._swarm.version_by_id.get(alias.id)
+            is_unmatched = version and version.identity.is_hand_made and not version.same
+            may_remove = MAY_REMOVE in self._swarm.secret_by_id[alias.id].labels
+            if (is_unmatched or alias.version_id is None) and not may_remove:
+                why = (
+                    f"the switch would remove the hand-made {alias.name}, which Vault may not have"
+                )
+                remove = Shell(("docker", "secret", "rm", alias.name))
+                steps = (
+                    Step("give the entry another `alias`, and name that in the stack files"),
+                    Step("remove it", remove, when="nobody needs its value any more"),
+                )
+                return replace(self._make_hold(why, waits=False), steps=steps)
         return None
 
     def _hold_if_rollback_needs_alias(self, updated: set[str]) -> Hold | None:

@@ -47,6 +47,7 @@ from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import (
     ADOPTED,
     GOOD,
+    MAY_REMOVE,
     REPLACES,
     SAME_BUT_FOR_NEWLINE,
     SAME_BYTES,
@@ -171,7 +172,8 @@ def _adopt_as_aliases(
                 docker_name=docker_secret.name,
                 reason=Reason.ALIAS_SWITCHING,
                 why="it was made by hand, and is the alias from now on",
-                put=alias_labels(context.instance, secret.name, file, None),
+                put=alias_labels(context.instance, secret.name, file, None)
+                | _may_remove_label(request, docker_secret),
                 drop=stack_labels_to_drop(docker_secret),
             )
 
@@ -207,6 +209,7 @@ def _adoption_label_writes(
         if identity:
             put |= identity_labels(context.instance, secret.name, identity)
             put |= {GOOD: request.at, ADOPTED: request.at}
+            put |= _may_remove_label(request, docker_secret)
             if not identity.is_hand_made:
                 put[SHAPE] = secret.content.shape
             if secret_id in same_as:
@@ -225,6 +228,11 @@ def _adoption_label_writes(
                 put=put,
                 drop=stack_labels_to_drop(docker_secret),
             )
+
+
+def _may_remove_label(request: OperatorRequest, docker_secret: DockerSecret) -> dict[str, str]:
+    removable = (adopted.secret_id for adopted in request.adopts if adopted.may_remove)
+    return {MAY_REMOVE: request.at} if docker_secret.id in removable else {}
 
 
 def _older_adopted_versions_in_use(

@@ -402,6 +402,8 @@ class AdoptionMatch:
         same: The id of another Docker secret with equal bytes that was adopted as a Vault version;
             empty if there is none.
         alike: The id of a version's Docker secret that differs only in a trailing newline; or None.
+        may_remove: Whether it has an alias's name, and the first switch may remove it: Vault has
+            its value, or the operator has agreed to lose that.
     """
 
     secret_id: str
@@ -409,6 +411,7 @@ class AdoptionMatch:
     created: str = ""
     same: str = ""
     alike: str | None = None
+    may_remove: bool = field(default=False, kw_only=True)
 
     def equals_version(self, identity: Identity) -> bool:
         """Return whether the hand-made Docker secret has the bytes of this Vault version."""
@@ -417,9 +420,7 @@ class AdoptionMatch:
     def write(self) -> list[str | int]:
         """Return the JSON form."""
         raw: list[str | int] = [self.secret_id, self.version, self.created]
-        if self.alike:
-            return [*raw, self.same, self.alike]
-        return [*raw, self.same] if self.same else raw
+        return [*raw, self.same, self.alike or "", self.may_remove]
 
     @classmethod
     def read(cls, raw: Sequence[Any]) -> AdoptionMatch:
@@ -428,5 +429,7 @@ class AdoptionMatch:
         Raises:
             ValueError, TypeError: The data is damaged.
         """
-        secret_id, version, created, *same = raw
-        return cls(str(secret_id), int(version), str(created), *map(str, same))
+        secret_id, version, created, *optional = raw
+        same, alike, may_remove = (*optional, "", "", "")[:3]
+        match = cls(str(secret_id), int(version), str(created), str(same), str(alike) or None)
+        return replace(match, may_remove=may_remove is True)

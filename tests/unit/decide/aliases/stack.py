@@ -89,10 +89,11 @@ class Stack(Bench):
     def ask(self, command, *arguments):
         getattr(Operator(self.swarm, self.desired, clock=self.clock), command)("db", *arguments, "")
 
-    def adopt(self, version):
+    def adopt(self, version, *, may_remove=True):
         created = self.look_at_all().vault.result_for(KvPath("", "kv", "db")).versions[1].created
         adopted = [
-            AdoptionMatch(self.id_of(name), version, created * version) for _, name in self.aliases
+            AdoptionMatch(self.id_of(name), version, created * version, may_remove=may_remove)
+            for _, name in self.aliases
         ]
         Operator(self.swarm, self.desired, clock=self.clock).adopt({"db": adopted}, "")
         self.cycles_come_to_rest()

@@ -1,5 +1,6 @@
 """The first switch of an adopted alias, whose removal leaves no version with its value."""
 
+from bridge.report.next_step import next_step
 from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.harness.status import Status
 from tests.unit.decide.aliases.stack import Stack
@@ -77,3 +78,18 @@ def test_a_copy_of_its_value_is_not_unused_while_a_task_has_the_adopted_secret()
         stack.seconds_pass(1)
     stack.cycles_come_to_rest()
     assert stack.version("db_v1").unused
+
+
+@pytest.mark.parametrize("files", [(), ("user", "password")])
+def test_a_hand_made_value_that_vault_lacks_stays_until_an_operator_removes_it(files):
+    stack = Stack(*files, hand_made=True)
+    by_hand = [stack.id_of(name) for _, name in stack.aliases]
+    stack.adopt(version=0, may_remove=False)
+    stack.rotate("p2")
+    assert [stack.id_of(name) for _, name in stack.aliases] == by_hand
+    assert "docker secret rm" in next_step(stack.condition)
+
+    for secret_id in by_hand:
+        stack.swarm.remove_secret(secret_id)
+    stack.cycles_come_to_rest()
+    assert stack.alias == "p2"
