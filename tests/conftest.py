@@ -5,6 +5,7 @@ import os
 import tempfile
 from collections import Counter
 from collections.abc import Callable, Generator, Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -183,6 +184,18 @@ def nodes(run_directory: Path) -> Iterator[MultiNodeSwarm]:
     cluster = MultiNodeSwarm(Path(tempfile.mkdtemp(dir=run_directory)) / "nodes")
     yield cluster
     cluster.close()
+
+
+@pytest.fixture
+def two_node_lab(tmp_path: Path, run_directory: Path, vault: VaultServer) -> Iterator[Lab]:
+    """A lab on a private swarm of the manager `m1` and the worker `w1`."""
+    _require(engine=True)
+    folder = Path(tempfile.mkdtemp(dir=run_directory)) / "nodes"
+    with (
+        closing(MultiNodeSwarm(folder, managers=1, workers=1)) as cluster,
+        closing(Lab(tmp_path, cluster.engine("m1"), vault)) as lab,
+    ):
+        yield lab
 
 
 @pytest.fixture(scope="session")

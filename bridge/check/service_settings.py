@@ -11,18 +11,21 @@ from typing import Any
 
 from bridge.decide.rollout.situations.jobs import advice_for_held_job
 from bridge.decide.services.restart_harm import (
+    KEEPS_FIRST_VALUE,
     Harm,
     describe_harms,
     services_harmed_by_rotation,
     steps_against_harms,
 )
+from bridge.decide.versions.databases import seems_database
 from bridge.model.advice.sentences import format_steps
+from bridge.model.advice.step import Command
 from bridge.model.configuration.desired import DEFAULT_BAKE, Desired, DesiredSecret, Rollout
 from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.model.swarm.health_check import seconds_until_health_check_fails
-from bridge.model.swarm.restart_risks import mounts_shared_with_next_task, writable_mounts
+from bridge.model.swarm.restart_risks import writable_mounts
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.service_kinds import may_need_kind_setting, steps_to_declare_kind
 from bridge.model.swarm.spec import parallelism_of
@@ -36,9 +39,6 @@ from bridge.setup.redis import REDIS_GIST, looks_like_redis, redis_warning, sett
 
 Json = Mapping[str, Any]
 
-
-_LONGEST_WAIT_FOR_STOP = 60.0
-"""Seconds after which Swarm starts a new task although the old one has not stopped."""
 
 _DEFAULT_HEALTH_INTERVAL = 30.0
 
@@ -86,7 +86,6 @@ def rollout_safety_advice(
     start_first = update.get("Order") == "start-first"
     tasks = ((spec.get("Mode") or {}).get("Replicated") or {}).get("Replicas", tasks)
     container = spec["TaskTemplate"].get("ContainerSpec") or {}
-    yield from _slow_stop_advice(container)
     if is_worker:
         return  # it is down between runs anyway, and Swarm's rollback would undo every update
     parallelism = parallelism_of(update)
@@ -191,18 +190,6 @@ def _message_that_deploy_restarts_service_again(aliases: Sequence[str]) -> str:
         " the window as soon as the rotation is done, or give the service a stack of its own that"
         " is deployed only then"
     )
-
-
-def _slow_stop_advice(container: Json) -> Iterator[tuple[str, str]]:
-    grace = container.get("StopGracePeriod", 0) / NANO
-    paths = ", ".join(mount["Target"] for mount in mounts_shared_with_next_task(container))
-    if paths and grace >= _LONGEST_WAIT_FOR_STOP:
-        message = (
-            f"two tasks can write to {paths} at once: the old task may take {duration_text(grace)}"
-            " to stop, and Swarm waits only 60 s. If a database keeps its files there, that is a"
-            " risk of data loss: set `stop_grace_period: 50s` or less"
-        )
-        yield "a slow stop lets two tasks write to a volume at once", message
 
 
 def _slow_health_check_advice(check: Json, timeout: float) -> Iterator[tuple[str, str]]:
@@ -326,32 +313,32 @@ def check_for_harmful_restarts(
     Args:
         adopted: For each secret, the ids of the Docker secrets that `adopt` is about to take over.
     """
-    harms_by_service: dict[str, set[Harm]] = {}
+    harms_by_service: dict[str, list[Harm]] = {}
     secrets_by_service: dict[str, list[str]] = {}
     for secret in desired.secrets:
         ids = (adopted or {}).get(secret.name, ())
         for service, harms in services_harmed_by_rotation(secret, desired, view, ids):
-            harms_by_service.setdefault(service.name, set()).update(harms)
+            harms_by_service.setdefault(service.name, []).extend(harms)
             secrets_by_service.setdefault(service.name, []).append(secret.name)
 
     to_paste = []
     for name, secrets in sorted(secrets_by_service.items()):
-        harms = [harm for harm in Harm if harm in harms_by_service[name]]
-        risks = view.service_by_name[name].restart_risks
+        harms, service = harms_by_service[name], view.service_by_name[name]
         # Lines are pasted without much thought, so they never name a database or Vault.
-        if not (risks.seems_database or risks.seems_vault):
+        if not (seems_database(service, view) or service.restart_risks.seems_vault):
             to_paste.append(name)
-        remedy = format_steps(steps_against_harms(harms)[:1])
+        remedy = format_steps(steps_against_harms(name, harms, Command("approve"))[:-1])
+        held = "it with its clients" if KEEPS_FIRST_VALUE in harms else "it"
         message = (
-            f"{Reason.RESTART_UNSAFE}: a rotation of {', '.join(secrets)} will hold it, since"
+            f"{Reason.RESTART_UNSAFE}: a rotation of {', '.join(secrets)} will hold {held}, since"
             f" {describe_harms(name, harms)}. Otherwise {remedy}"
         )
         yield Finding(Level.WARNING, name, message)
     if to_paste:
         lines = "".join(f"\n      {name}: {{restart: safe}}" for name in to_paste)
         message = (
-            "paste this below `rollout:`, and keep only the services whose files two tasks can"
-            f" share:\n    services:{lines}"
+            "paste this below `rollout:`, and keep only the services for which the above is"
+            f" harmless:\n    services:{lines}"
         )
         yield Finding(Level.WARNING, "rollout.services", message)
 

@@ -12,10 +12,12 @@ from bridge.cli.output import say
 from bridge.cli.shared import STDIO, Duration, Options, command, console, open_loop, print_json
 from bridge.errors import Cancelled, Exit
 from bridge.runtime import logs
+lazy from bridge.config import Configuration
 lazy from bridge.decide.commands.selection import SecretSelection
 lazy from bridge.model.cycle.leadership import LEADER_LEASE_TTL
 lazy from bridge.model.cycle.plan import Plan
 lazy from bridge.model.cycle.plan_file import PlanFile
+lazy from bridge.observe.swarm.read import read_swarm_view
 lazy from bridge.publish import SinkDispatcher
 lazy from bridge.publish.vault_status import VaultStatusSink
 lazy from bridge.report.instance_holds import instance_holds_json
@@ -24,6 +26,7 @@ lazy from bridge.report.status.origin import has_leases, print_leader
 lazy from bridge.report.status.table import print_status, status_json
 lazy from bridge.report.terminal.progress import unfinished_work_message
 lazy from bridge.runtime.text_files import MIB, decode, read_bytes
+lazy from bridge.servers.swarm import Swarm
 lazy from bridge.servers.vault import Vault
 
 
@@ -63,7 +66,9 @@ def sync(
     `sync` follows its progress.
 
     With names, it waits for those secrets alone, and only they and the holds of the whole instance
-    decide the exit code. If it leads, it still finishes the rollouts of the others.
+    decide the exit code. If it leads, it still finishes the rollouts of the others. Once a secret's
+    alias exists, a hold that waits for an operator is printed, and does not fail the command: the
+    deploy that follows may be its cure.
     """
     if file and apply_fields:
         raise click.UsageError("--plan and --apply-fields exclude each other")
@@ -104,8 +109,19 @@ def sync(
         screen.print_closing_message(
             unfinished_work_message(screen.progress, message, planned=reviewed is not None)
         )
-    code = sync_exit_code(plan) if plan else Exit.HELD
+    code = _exit_code(plan, configuration, names) if plan else Exit.HELD
     sys.exit(code if is_answered else max(code, Exit.HELD))
+
+
+def _exit_code(plan: Plan, configuration: Configuration, names: tuple[str, ...]) -> Exit:
+    code = sync_exit_code(plan)
+    if code != Exit.HELD or not names:
+        return code
+    desired = configuration.desired
+    with closing(Swarm(configuration.settings.docker)) as swarm:
+        view = read_swarm_view(swarm, desired.instance, time.time())
+    selection = SecretSelection(desired, names)
+    return sync_exit_code(selection.without_holds_that_leave_deploys_safe(plan, view))
 
 
 def _print_result(options: Options, plan: Plan | None, *, finished: bool, leader: str) -> None:

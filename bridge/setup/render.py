@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from bridge.decide.versions.databases import database_values, databases_against_deploy_of
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts, withholding_cause
 from bridge.encode.yaml import dump_compose
 from bridge.errors import BridgeError, Exit
@@ -69,6 +70,7 @@ def merge_names(by_instance: Mapping[str, CurrentNames]) -> CurrentNames:
 def current_names(desired: Desired, swarm: SwarmView) -> CurrentNames:
     """Return each secret's newest version that is not quarantined, retired or withheld."""
     current: dict[str, SecretVersion] = {}
+    databases = database_values(desired, swarm)
     for secret in desired.secrets:
         if any(unread.may_be_version_of(secret.name) for unread in swarm.unread):
             continue  # that may be the newest version, and the others outdated
@@ -76,9 +78,10 @@ def current_names(desired: Desired, swarm: SwarmView) -> CurrentNames:
         versions = tuple(
             version for version in versions if version.identity.source == secret.source
         )
-        newest = next(
-            (version for version in versions if _may_be_deployed(version, versions, swarm)), None
-        )
+        allowed = [version for version in versions if _may_be_deployed(version, versions, swarm)]
+        of_path = databases.get(secret.source, ())
+        accepted = [v for v in allowed if not databases_against_deploy_of(v, of_path, swarm)]
+        newest = next(iter(accepted or allowed), None)
         for file, name in secret.names.items():
             if newest and file in newest.available_files:
                 current[name] = replace(

@@ -56,7 +56,7 @@ def test_a_writable_mount_is_never_given_a_second_task(lab):
     for name in ("readonly", "tmpfs"):
         assert "a second replica or" in warnings[name]
     held = {name for name, text in warnings.items() if "RestartUnsafe" in text}
-    assert held == {"overlap", "slot-overlap", "rollback"}
+    assert held == {"overlap", "slot-overlap", "rollback", "both"}  # no two tasks run yet
 
 
 def test_a_grace_period_that_outlasts_swarms_wait_endangers_a_volume(lab):
@@ -67,7 +67,7 @@ def test_a_grace_period_that_outlasts_swarms_wait_endangers_a_volume(lab):
         _service(lab, name, replicas=1, update=STOP_FIRST, **fields)
     lab.secret("db", {name: {} for name in services})
     lab.rotate("db")
-    endangered = {name for name, text in _warnings(lab).items() if "risk of data loss" in text}
+    endangered = {name for name, text in _warnings(lab).items() if "RestartUnsafe" in text}
     assert endangered == {"long", "equal"}
 
 

@@ -1,11 +1,13 @@
 """Real PostgreSQL and Vault servers as services: a rotation holds them, behind the guard."""
 
 import json
+from itertools import pairwise
 
 import pytest
 import yaml
 
-from tests.support.as_a_user import create_service, mount, system_mounts, wait
+from bridge.model.text.times import parse_seconds
+from tests.support.as_a_user import create_service, mount, system_mounts, tasks_in_state, wait
 from tests.support.images import docker
 from tests.support.processes import eventually
 from tests.support.requirements import postgres_programs, vault_binary
@@ -13,11 +15,12 @@ from tests.support.swarm import IMAGE
 
 # As the official image does, this reads the password only for an empty data directory.
 _POSTGRES = """
-chown nobody /pgdata
+mkdir -p {folder} && chown nobody {folder} && chmod go+x /var /var/lib /var/lib/postgresql
 run="/usr/bin/setpriv --reuid=nobody --regid=65534 --clear-groups"
-[ -s /pgdata/PG_VERSION ] || $run {programs}/initdb -D /pgdata -U admin --no-sync --no-locale \
-  --auth-local=trust --auth-host=md5 --pwfile="${{POSTGRES_PASSWORD_FILE:-/etc/hostname}}"
-exec $run {programs}/postgres -D /pgdata -c unix_socket_directories=/dev/shm -c fsync=off
+[ -s {folder}/PG_VERSION ] || $run {programs}/initdb -D {folder} -U admin --no-sync --no-locale \
+  --auth-local=trust --auth-host=md5 --pwfile=/run/secrets/key
+export PGDATA={folder}
+exec $run {programs}/postgres -c unix_socket_directories=/dev/shm -c fsync=off
 """
 _VAULT = """
 cat > /server.hcl <<HCL
@@ -30,30 +33,34 @@ disable_mlock = true
 HCL
 exec vault server -config=/server.hcl
 """
+_USUAL_FOLDER = "/var/lib/postgresql/data"
 _QUICK = ("--update-monitor=1s", "--restart-delay=1s", "--stop-grace-period=5s")
 
 
 @pytest.fixture
 def first(lab):
-    """The first value of the secret `key`, which the ordinary service `api` has too."""
+    return set_up(lab)
+
+
+def set_up(lab):
+    """Return the first value of the secret `key`, which the ordinary service `api` has too."""
     lab.behind_guard()
     auth = {"method": "token", "token_file": str(lab.token_file)}
     status = {"mount": lab.mount, "annotate": True}
     lab.settings(vault={"address": lab.vault_address, "auth": auth, "status": status})
     value = lab.rotate("key")
-    lab.secret("key", {})
+    lab.secret("key", {}, alias=True)
     lab.sync()
     lab.service("api", replicas=1, secrets=[(lab.name("key_v1"), "key")])
     return value
 
 
-def start_postgres(lab, *options):
-    programs = postgres_programs()
-    volume = f"--mount=source={lab.name('data')},target=/pgdata"
-    script = _POSTGRES.format(programs=programs)
-    create_service(
-        lab, "db", "key_v1", *system_mounts(), volume, *_QUICK, *options, IMAGE, "sh", "-c", script
-    )
+def start_postgres(lab, *options, folder="/pgdata", mounted=None, image=IMAGE, secret="key_v1"):
+    """Start PostgreSQL. In the default folder, nothing shows that it is a database."""
+    volume = f"--mount=source={lab.name('data')},target={mounted or folder}"
+    script = _POSTGRES.format(programs=postgres_programs(), folder=folder)
+    options = (*system_mounts(), volume, *_QUICK, *options)
+    create_service(lab, "db", secret, *options, image, "sh", "-c", script)
     eventually(lambda: sql(lab, "select 'up'") == "up")
 
 
@@ -69,16 +76,19 @@ def task_ids(lab, service):
     return {task["ID"] for task in lab.swarm.call("GET", "/tasks", filters=filters)}
 
 
-def rotate_and_see_it_held(lab, service):
+def rotate_and_see_it_held(lab, service, *, with_clients=False):
     """Rotate `key`; return the new value and the message. Only `api` may get that value."""
-    before = task_ids(lab, service)
+    before, of_api = task_ids(lab, service), task_ids(lab, "api")
     value = lab.rotate("key")
     lab.start()
-    eventually(lambda: lab.swarm.read(lab.name("api"), "key") == [value])
+    if not with_clients:
+        eventually(lambda: lab.swarm.read(lab.name("api"), "key") == [value])
     _, printed = wait(lab, "--until", "unused", code=3)
     assert "RestartUnsafe" in printed
     assert "may be revoked" not in printed
     assert task_ids(lab, service) == before
+    assert (task_ids(lab, "api") == of_api) == with_clients
+    assert "RestartUnsafe" in lab.cli("sync", lab.name("key"))  # a deploy may follow
     status = " ".join(lab.cli("status", lab.name("key"), code=3).split())
     assert f"rollout.services.{lab.name(service)}.restart: safe" in status
     assert f"vault-bridge approve {lab.name('key')}" in status
@@ -99,16 +109,135 @@ def test_postgresql_with_start_first_is_held_until_it_stops_first(lab, first):
 
 
 def test_the_only_password_that_a_database_accepts_is_not_freed(lab, first):
-    start_postgres(lab, "--env=POSTGRES_PASSWORD_FILE=/run/secrets/key")
+    start_postgres(lab, folder=_USUAL_FOLDER)
 
-    value, status = rotate_and_see_it_held(lab, "db")
+    value, status = rotate_and_see_it_held(lab, "db", with_clients=True)
     assert "first set-up" in status
     assert sql(lab, "select 'in'", first) == "in"
 
     sql(lab, f"alter user admin password '{value}'")
     assert lab.name("db") in lab.cli("approve", lab.name("key"))
     wait(lab, "--until", "unused")
+    assert lab.swarm.read(lab.name("api"), "key") == [value]
     eventually(lambda: sql(lab, "select 'in'", value) == "in")
+
+
+def node_of(lab, service):
+    (task,) = lab.swarm.tasks(lab.name(service))
+    return lab.swarm.call("GET", f"/nodes/{task['NodeID']}")["Description"]["Hostname"]
+
+
+def update(lab, service, *options):
+    docker(
+        lab.swarm,
+        "service",
+        "update",
+        "--detach",
+        "--no-resolve-image",
+        *options,
+        lab.name(service),
+    )
+
+
+@pytest.mark.delivery
+def test_postgresql_is_held_until_a_constraint_keeps_it_with_its_volume(two_node_lab):
+    lab = two_node_lab
+    set_up(lab)
+    start_postgres(lab)
+    sql(lab, "create table orders as select generate_series(1, 144)")
+
+    value, status = rotate_and_see_it_held(lab, "db")
+    constraint = f"node.hostname == {node_of(lab, 'db')}"
+    assert constraint in status
+
+    update(lab, "db", f"--constraint-add={constraint}")
+    wait(lab, "--until", "unused")
+    assert lab.swarm.read(lab.name("db"), "key") == [value]
+    eventually(lambda: sql(lab, "select count(*) from orders") == "144")
+
+
+@pytest.mark.acceptance
+def test_postgresql_is_held_until_it_stops_within_swarms_minute(two_node_lab):
+    lab = two_node_lab
+    set_up(lab)
+    start_postgres(lab, "--constraint=node.hostname==w1", "--stop-grace-period=5m")
+    sql(lab, "create table orders as select generate_series(1, 144)")
+
+    value, status = rotate_and_see_it_held(lab, "db")
+    assert "`stop_grace_period: 50s`" in status
+
+    update(lab, "db", "--replicas=0")
+    eventually(lambda: not tasks_in_state(lab, "db", "running"))
+    update(lab, "db", "--stop-grace-period=50s", "--replicas=1")
+    eventually(lambda: lab.swarm.read(lab.name("db"), "key") == [value], 90)
+    eventually(lambda: sql(lab, "select count(*) from orders") == "144")
+
+
+@pytest.mark.acceptance
+def test_replicas_that_each_have_a_volume_are_held_with_start_first(two_node_lab):
+    lab = two_node_lab
+    set_up(lab)
+    start_postgres(lab, "--update-order=start-first")
+    update(lab, "db", "--replicas=2")
+    lab.swarm.wait_running(lab.name("db"), 2)
+    assert len({task["NodeID"] for task in lab.swarm.tasks(lab.name("db"))}) == 2
+    assert "start-first" in rotate_and_see_it_held(lab, "db")[1]
+
+
+@pytest.mark.acceptance
+def test_a_database_whose_volume_is_at_a_mistyped_path_keeps_its_rows(two_node_lab):
+    lab = two_node_lab
+    set_up(lab)
+    docker(lab.swarm, "tag", IMAGE, "postgres:17")
+    where = {"folder": _USUAL_FOLDER, "mounted": "/var/lib/postgres/data"}
+    start_postgres(lab, "--constraint=node.hostname==m1", image="postgres:17", **where)
+    sql(lab, "create table orders as select generate_series(1, 144)")
+    _, status = rotate_and_see_it_held(lab, "db", with_clients=True)
+    assert "without the data" in status
+    assert sql(lab, "select count(*) from orders") == "144"
+
+
+@pytest.mark.acceptance
+def test_a_database_is_still_held_after_its_services_were_removed(two_node_lab):
+    lab = two_node_lab
+    first = set_up(lab)
+    pinned = "--constraint=node.hostname==w1"
+    start_postgres(lab, pinned, folder=_USUAL_FOLDER, secret="key")
+    value, _ = rotate_and_see_it_held(lab, "db", with_clients=True)
+
+    for service in ("db", "api"):
+        lab.swarm.remove_service(lab.name(service))
+    eventually(lambda: not lab.status(code=None)["key"]["services"])
+    lab.cli("sync", lab.name("key"))
+    eventually(lambda: not lab.swarm.call("GET", "/tasks"))
+    start_postgres(lab, pinned, folder=_USUAL_FOLDER, secret="key")
+    create_service(lab, "api", "key", IMAGE, "sleep", "9999")
+    assert "RestartUnsafe" in wait(lab, "--until", "unused", code=3)[1]
+    eventually(lambda: lab.swarm.read(lab.name("api"), "key") == [first])
+    assert sql(lab, "select 'in'", first) == "in"
+
+    sql(lab, f"alter user admin password '{value}'")
+    lab.cli("approve", lab.name("key"), "--wait")
+    assert lab.swarm.read(lab.name("api"), "key") == [value]
+    eventually(lambda: sql(lab, "select 'in'", value) == "in")
+
+
+@pytest.mark.acceptance
+def test_three_databases_of_one_image_are_restarted_in_turn_after_approve(two_node_lab):
+    lab = two_node_lab
+    set_up(lab)
+    lab.settings(rollout={"bake": "3s", "max_in_flight": 5, "start_with_one": False})
+    members = ("one", "two", "three")
+    for name in members:
+        volume = f"--mount=source={lab.name(name)},target=/data/db"
+        options = (volume, "--constraint=node.hostname==w1", *_QUICK)
+        create_service(lab, name, "key_v1", *options, IMAGE, "sleep", "9999")
+        lab.swarm.wait_running(lab.name(name), 1)
+    rotate_and_see_it_held(lab, "one", with_clients=True)
+    lab.cli("approve", lab.name("key"), "--wait")
+    states = (lab.swarm.call("GET", f"/services/{lab.name(n)}")["UpdateStatus"] for n in members)
+    spans = sorted((parse_seconds(s["StartedAt"]), parse_seconds(s["CompletedAt"])) for s in states)
+    assert all(ended <= began for (_, ended), (began, _) in pairwise(spans))
 
 
 def test_vault_stays_unsealed_until_an_operator_approves_one_version(lab, first):

@@ -1,30 +1,16 @@
 """Tasks that Swarm does not place or replace say nothing about a value."""
 
 import json
-import tempfile
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 
 from bridge.errors import Exit
 from tests.integration.job_site import SERVER, Site
-from tests.support.lab import Lab
 from tests.support.leases import LeasedDatabase
-from tests.support.nodes import MultiNodeSwarm
 from tests.support.processes import eventually
 
 pytestmark = pytest.mark.delivery
-
-
-@pytest.fixture
-def two_node_lab(tmp_path, run_directory, vault, swarm):
-    folder = Path(tempfile.mkdtemp(dir=run_directory)) / "nodes"
-    with (
-        closing(MultiNodeSwarm(folder, managers=1, workers=1)) as nodes,
-        closing(Lab(tmp_path, nodes.engine("m1"), vault)) as lab,
-    ):
-        yield lab
 
 
 def all_tasks(lab, service):

@@ -20,9 +20,11 @@ from bridge.decide.decision import (
 from bridge.decide.rollout.outlook import is_advancing, obstacle_of
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
+from bridge.decide.rollout.situations.harmful_restart import hold_that_no_service_reports
 from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.versions.aliases import AliasState, services_using_aliases, why_value_unavailable
 from bridge.decide.versions.approvals import is_approved_outside_windows
+from bridge.decide.versions.databases import databases_against_deploy_of
 from bridge.decide.versions.docker_names import report_taken_alias_names
 from bridge.decide.versions.pairs import holds_to_keep_pairs
 from bridge.decide.versions.target import SecretTarget
@@ -59,6 +61,10 @@ def plan_alias_switches(
     decisions = [Decision(notices=tuple(_former_alias_warnings(targets, context)))]
     switches: dict[str, Decision] = {}
     for target in targets:
+        if hold := hold_that_no_service_reports(
+            target, services.users[target.secret.name], context
+        ):
+            decisions.append(Decision(holds=(hold,)))
         if target.secret.aliases:
             decisions.append(
                 report_taken_alias_names(target.secret, context.desired, context.swarm)
@@ -177,6 +183,7 @@ def _hold_until_version_is_good(
         or newest.is_rollout_complete
         or newest.quarantined
         or not all_have_it
+        or databases_against_deploy_of(newest, target.databases, context.swarm)
     ):
         return None
     names = ", ".join(alias for _, alias in target.secret.aliases)

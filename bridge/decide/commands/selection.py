@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from bridge.decide.credentials.revoke import MAX_WAIT_FOR_EXPIRY
+from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.inputs.trees import expand_trees, is_about_empty_tree
 from bridge.model.configuration.desired import Desired
@@ -15,7 +16,8 @@ from bridge.model.cycle.actions import CreateSecret, affected_names
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.model.reasons import State
+from bridge.model.reasons import Owner, State
+from bridge.model.swarm.view import SwarmView
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,6 +118,27 @@ class SecretSelection:
             rolling=moving or is_retiring,
             moving=moving,
         )
+
+    def without_holds_that_leave_deploys_safe(self, plan: Plan, swarm: SwarmView) -> Plan:
+        """Return the plan without the holds that wait for an operator, where the aliases exist.
+
+        Pipelines run `sync NAME` before a deploy, and that deploy may be the cure. A fault in Vault
+        or in the value stays, since no deploy mends it.
+        """
+        desired = resolve_without_vault(self.desired, swarm)
+        # A name that is not known yet may be that of a new field, which has no alias.
+        called = {desired.secret_called(name) for name in self.names}
+        if not called <= {secret.name for secret in desired.secrets}:
+            return plan
+        aliased = set()
+        for secret in desired.secrets:
+            aliases = swarm.aliases_of(desired.instance, secret.name)
+            present = {(a.file, a.name) for a in aliases if a.version_id in swarm.version_by_id}
+            if secret.aliases and present.issuperset(secret.aliases):
+                aliased.add(secret.name)
+        operators = (Owner.BRIDGE, Owner.SERVICE)
+        holds = (h for h in plan.holds if not (h.secret in aliased and h.reason.owner in operators))
+        return replace(plan, holds=tuple(holds))
 
     def is_finished(self, plan: Plan, now: float, *, leads: bool) -> bool:
         """Return whether ``sync`` may exit.

@@ -22,9 +22,9 @@ tests stands still during a decision.
 A few rules look beyond a group:
 
 - ``max_in_flight``: Waiting services are kept in a queue. Each decision includes the first
-  ``max_in_flight + 1`` of them. The last of those must still wait, and so must all behind it. With
-  ``start_with_one``, a service may wait for another of its group while one behind it goes. So only
-  the first service of each group counts towards that number.
+  ``max_in_flight + 1`` of them. The last of those must still wait, and so must all behind it. A
+  service may wait for another of its group while one behind it goes, as with ``start_with_one``. So
+  only the first service of each group counts towards that number.
 - a percentage in ``max_in_flight``; ``max_services``: Each service that is counted is decided in
   every cycle.
 - a global pause, a window, a node, a setting: After a change, all secrets are decided again.

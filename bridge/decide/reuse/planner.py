@@ -224,9 +224,8 @@ class IncrementalPlanner:
             if name in included:
                 continue
             first.append(service_key(name))
-            if inputs.rollout.starts_with_one:
-                # The rest of its group may wait for it, and leave their places to later services.
-                included.update(self._group_of([service_key(name)]).services)
+            # The rest of its group may wait for it, and leave their places to later services.
+            included.update(self._group_of([service_key(name)]).services)
         return group | self._group_of(first) if first else group
 
     # --- deciding ---------------------------------------------------------------------------------

@@ -9,7 +9,8 @@ not count towards the limit. A service whose tasks all run the new version gives
 without waiting for Swarm to call the update completed.
 
 With ``start_with_one``, an update of a service that works may also wait although a place is free:
-see ``FirstServices``.
+see ``FirstServices``. So does a service with a writable mount, while another one with its image and
+such a mount is being updated: the two may be members of a cluster, which needs its majority.
 """
 
 from collections import defaultdict
@@ -22,6 +23,7 @@ from bridge.decide.rollout.judging.records import label_writes_before_update
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.jobs import update_to_start_forced_job
 from bridge.decide.services.observed import is_bridge_service
+from bridge.decide.versions.databases import seems_database
 from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.actions import Chain, RollService, service_id_in_backoff_key
 from bridge.model.cycle.rollout import Phase
@@ -106,16 +108,21 @@ class _Places:
             r.service.id for r in candidates if _counts_towards_max_in_flight_percentage(r)
         ]
         self._limit = context.rollout.max_services_in_flight(len(self.shared_by))
+        self._updating_by_image = _updating_services_by_image(rollouts, self.in_flight)
         self._first_services: FirstServices | None = None
         if context.rollout.starts_with_one:
             self._first_services = FirstServices(rollouts, self.in_flight, unanswered)
 
     def why_waiting(self, rollout: ServiceRollout) -> str:
         """Return why a service's next update waits for other updates; empty if it does not."""
-        if rollout.frees_alias:
-            return ""  # all services leave the alias in one cycle
         if _has_no_working_task(rollout) or (rollout.rolls_back and rollout.status.lacks_tasks):
             return ""
+        service = rollout.service
+        other = self._updating_by_image.get(service.restart_risks.image, service.name)
+        if other != service.name:
+            return f"waiting for {other}, which has the same image and a writable mount"
+        if rollout.frees_alias:
+            return ""  # all services leave the alias in one cycle
         counted = self._repairs if _is_next_update_a_repair(rollout) else self.in_flight
         message = f"waiting for other services to finish, since max_in_flight is {self._limit}"
         if rollout.service.id not in counted and len(counted) >= self._limit:
@@ -132,10 +139,29 @@ class _Places:
         if rollout.service.id in rollout.context.desired.unreviewed:
             return  # the update will be dropped, and must not keep a place for ever (I8)
         self.in_flight.add(rollout.service.id)
+        if image := rollout.service.restart_risks.image:
+            self._updating_by_image[image] = rollout.service.name
         if _is_next_update_a_repair(rollout):
             self._repairs.add(rollout.service.id)
         if self._first_services:
             self._first_services.add_update(rollout)
+
+
+def _updating_services_by_image(
+    rollouts: Iterable[ServiceRollout], in_flight: Collection[str]
+) -> dict[str | None, str]:
+    """Return the name of a service with a writable mount that is being updated, for each image."""
+    names: dict[str | None, str] = {}
+    for rollout in rollouts:
+        service = rollout.service
+        if service.restart_risks.image is None:
+            continue
+        is_updating = service.id in in_flight or rollout.status.in_flight
+        # A database's task runs long before it has caught up with the others, so its bake counts.
+        is_catching_up = rollout.is_in_progress and seems_database(service, rollout.context.swarm)
+        if is_updating or is_catching_up:
+            names[service.restart_risks.image] = service.name
+    return names
 
 
 def _is_next_update_a_repair(rollout: ServiceRollout) -> bool:

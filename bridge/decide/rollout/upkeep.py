@@ -33,6 +33,7 @@ from bridge.decide.versions.approvals import (
     version_to_approve,
 )
 from bridge.decide.versions.choose import VersionDecision
+from bridge.decide.versions.databases import plan_database_labels
 from bridge.decide.versions.marks import (
     drop_removed_service_labels,
     plan_deletion_labels,
@@ -101,6 +102,7 @@ def _plan_labels_and_pruning_of_secret(
         *quarantine_lost_in_restore(target, context.now),
         *quarantine_failing_generation(target, context.now),
         *plan_unused_labels(target, swarm, context.now, has_hand_made=bool(hand_made)),
+        *plan_database_labels(target.all_versions, target.own_databases, swarm),
         *record_hand_made_names(target.all_versions, hand_made),
         *drop_obsolete_blocked_labels(target, rollouts),
         *record_operator_rollbacks(target, context),

@@ -1,85 +1,176 @@
 """Says whether the restart that a rotation causes may harm a service, so that it needs `approve`.
 
-A restart seals a Vault server. A database may read its password file only at its first set-up. And
-with `start-first`, the old and the new task may write to one volume at once. The cycle and all
-commands ask ``restart_harms``.
+A service with a writable mount is restarted only if its next task is known to find the data, and to
+have it alone. Two guesses hold further services: a restart seals a Vault server, and a database may
+read a value only at its first set-up. The cycle and all commands ask ``restart_harms``.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
-from enum import Enum
+from dataclasses import dataclass
 
+from bridge.decide.versions.databases import (
+    database_values,
+    is_certificate_or_key,
+    is_leased_login,
+    may_restart_do_harm,
+    seems_database,
+)
 from bridge.model.advice.step import Command, Step, Steps
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.restart_risks import NO_RISKS
-from bridge.model.swarm.service import Service, mount_path_of
+from bridge.model.swarm.service import Service, ServiceMode, Task
 from bridge.model.swarm.view import SwarmView
 
 
-class Harm(Enum):
-    """The damage that a restart may do, with the cause as messages name it."""
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Harm:
+    """The damage that a restart may do, in the words of messages.
 
-    SEALS_VAULT = "it seems to be Vault or OpenBao, which a restart seals"
-    KEEPS_FIRST_VALUE = (
-        "it seems to be a database that reads this file only at its first set-up, and would go on"
-        " accepting only the former value"
+    Attributes:
+        safe_if, approve_if: When `restart: safe` is right, and when `approve` is.
+    """
+
+    cause: str
+    cure: str
+    safe_if: str
+    approve_if: str
+
+
+_OWN_SECRET = "give it a secret that the bridge does not manage"  # noqa: S105 a message
+_SHARED, _SHARED_ONCE = "two tasks can share its files", "two tasks can share its files this once"
+
+SEALS_VAULT = Harm(
+    cause="it seems to be Vault or OpenBao, which a restart seals",
+    cure=_OWN_SECRET,
+    safe_if="it unseals itself",
+    approve_if="somebody is ready to unseal it",
+)
+KEEPS_FIRST_VALUE = Harm(
+    cause="it seems to be a database, which may read this value only at its first set-up, and would"
+    " then accept only the former one",
+    cure=_OWN_SECRET,
+    safe_if="it reads the value at each start",
+    approve_if="you have set the new value in the database",
+)
+LOSES_DATABASE = Harm(
+    cause="no mount has its database's data folder, so its next task would start without the data",
+    cure="dump its data, mount a volume at its data folder, and restore the data there",
+    safe_if="it has no data to lose",
+    approve_if="you have a dump to restore",
+)
+STARTS_FIRST = Harm(
+    cause="with `start-first`, its old and its new task would write to one mount at once",
+    cure="give it `order: stop-first` in `update_config` and `rollback_config`",
+    safe_if=_SHARED,
+    approve_if=_SHARED_ONCE,
+)
+STOPS_SLOWLY = Harm(
+    cause="Swarm waits only 60 s of its `stop_grace_period`, so its old and its new task could"
+    " write to one mount at once",
+    cure="give it `stop_grace_period: 50s` once its tasks have stopped, as after scaling it to 0",
+    safe_if=_SHARED,
+    approve_if=_SHARED_ONCE,
+)
+
+
+def _loses_volume(nodes: Collection[str]) -> Harm:
+    cure = "give it a placement constraint that only the nodes with its data meet"
+    if len(nodes) == 1:
+        cure = f"give it the placement constraint `node.hostname == {min(nodes)}`"
+    return Harm(
+        cause="its next task could start on another node, where its local volume would be empty",
+        cure=cure,
+        safe_if="it can start with an empty volume",
+        approve_if="it can start with an empty volume this once",
     )
-    TWO_WRITERS = "with `start-first`, its old and its new task would write to one mount at once"
-
-
-_PAGE = "reference/holds.md#a-restart-that-may-do-harm"
-_REMEDIES = {
-    Harm.SEALS_VAULT: "give it a secret that the bridge does not manage",
-    Harm.KEEPS_FIRST_VALUE: "give it a secret that the bridge does not manage",
-    Harm.TWO_WRITERS: "give it `order: stop-first` in `update_config` and `rollback_config`",
-}
-_SAFE_IF = {
-    Harm.SEALS_VAULT: "it unseals itself",
-    Harm.KEEPS_FIRST_VALUE: "it reads the file at each start",
-    Harm.TWO_WRITERS: "two tasks can share its files, such as uploads",
-}
-_APPROVE_IF = {
-    Harm.SEALS_VAULT: "somebody is ready to unseal it",
-    Harm.KEEPS_FIRST_VALUE: "you have set the new value in the database",
-    Harm.TWO_WRITERS: "two tasks can share its files this once",
-}
 
 
 def restart_harms(
-    service: Service, targets: Iterable[str], desired: Desired, swarm: SwarmView
+    service: Service,
+    secret: DesiredSecret,
+    version: SecretVersion | None,
+    files: Iterable[str],
+    desired: Desired,
+    swarm: SwarmView,
 ) -> list[Harm]:
-    """Return the harms of restarting a service with new content in the files ``targets``."""
+    """Return the harms of restarting a service with new content in some files of a secret.
+
+    Args:
+        version: One that shows which files are certificates; None if there is none yet.
+    """
     risks = service.restart_risks
-    if risks is NO_RISKS or service.is_job or desired.rollout.is_restart_safe(service.name):
+    if risks is NO_RISKS or not may_restart_do_harm(service, desired, swarm):
         return []
-    if swarm.own_task and swarm.own_task.service_id == service.id:
-        return []  # the bridge, in a stack that `init` did not write
-    harms = []
+    harms = _harms_to_mounts(service, swarm)
+    if is_leased_login(secret):
+        return harms  # a guess must not let a login expire
     if risks.seems_vault:
-        harms.append(Harm.SEALS_VAULT)
-    if not risks.setup_files.isdisjoint(map(mount_path_of, targets)):
-        harms.append(Harm.KEEPS_FIRST_VALUE)
-    if risks.overlaps_on_mount:
-        harms.append(Harm.TWO_WRITERS)
+        harms.append(SEALS_VAULT)
+    if seems_database(service, swarm):
+        if not risks.keeps_database:
+            harms.append(LOSES_DATABASE)
+        is_value = any(not (version and is_certificate_or_key(version, file)) for file in files)
+        if is_value and not secret.leased:
+            harms.append(KEEPS_FIRST_VALUE)
     return harms
+
+
+def _harms_to_mounts(service: Service, swarm: SwarmView) -> list[Harm]:
+    risks = service.restart_risks
+    tasks = swarm.tasks_by_service.get(service.id, ())
+    # A task that is about to replace a crashed one counts, or a failure would hold its rollback.
+    placed = [task for task in tasks if task.node and task.live and not task.should_stop]
+    harms = []
+    if risks.has_mount_per_slot or not _do_two_tasks_share_a_node(placed):
+        if risks.starts_first:
+            harms.append(STARTS_FIRST)
+        if risks.stops_slowly:
+            harms.append(STOPS_SLOWLY)
+    with_data = {task.node for task in placed}
+    if risks.has_local_volume and _may_task_move_from_its_data(service, with_data, swarm):
+        harms.append(_loses_volume([swarm.node_names.get(node, node) for node in with_data]))
+    return harms
+
+
+def _do_two_tasks_share_a_node(tasks: Iterable[Task]) -> bool:
+    # The two tasks of one slot in a `start-first` update show nothing.
+    slots_by_node = Counter(node for node, _ in {(task.node, task.slot) for task in tasks})
+    return any(count > 1 for count in slots_by_node.values())
+
+
+def _may_task_move_from_its_data(service: Service, with_data: set[str], swarm: SwarmView) -> bool:
+    if service.kind == ServiceMode.GLOBAL:
+        return False  # each task is replaced on its own node
+    if not swarm.all_nodes:
+        return True  # some node is unknown
+    fitting = {node.id for node in swarm.all_nodes if node.may_accept_task(service.constraints)}
+    if len(with_data | fitting) <= 1:
+        return False
+    return service.restart_risks.has_mount_per_slot or not fitting <= with_data
 
 
 def describe_harms(service: str, harms: Collection[Harm]) -> str:
     """Return the causes of a hold, and the line of the configuration that overrides them."""
-    causes = ", and ".join(harm.value for harm in harms)
-    safe_if = " and ".join(_SAFE_IF[harm] for harm in harms)
+    causes = _join(harm.cause for harm in harms)
+    safe_if = _join(harm.safe_if for harm in harms)
     return f"{causes}. If {safe_if}, set `rollout.services.{service}.restart: safe`"
 
 
-def steps_against_harms(harms: Collection[Harm]) -> Steps:
+def steps_against_harms(service: str, harms: Collection[Harm], approve: Command) -> Steps:
     """Return the ways to end the hold, the safest first."""
-    remedy = ", and ".join(dict.fromkeys(_REMEDIES[harm] for harm in harms))
-    approve_if = " and ".join(_APPROVE_IF[harm] for harm in harms)
-    return (
-        Step(remedy, page=_PAGE),
-        Step("allow the restart for this version", Command("approve"), when=approve_if),
-    )
+    cure = f"change {service}: {_join(harm.cure for harm in harms)}"
+    steps = [Step(cure, page="reference/holds.md#a-restart-that-may-do-harm")]
+    if {SEALS_VAULT, KEEPS_FIRST_VALUE, LOSES_DATABASE}.isdisjoint(harms):
+        steps.append(Step("add `:ro` to its mounts", when="it only reads them"))
+    approve_if = _join(harm.approve_if for harm in harms)
+    return (*steps, Step("allow the restart for this version", approve, when=approve_if))
+
+
+def _join(clauses: Iterable[str]) -> str:
+    return ", and ".join(dict.fromkeys(clauses))
 
 
 def services_harmed_by_rotation(
@@ -90,37 +181,35 @@ def services_harmed_by_rotation(
     Args:
         adopted: Ids of further Docker secrets that are about to become versions of the secret.
     """
+    versions = swarm.versions_of(desired.instance, secret.name)
+    own_ids = {*(each.id for each in versions), *swarm.ids_being_adopted(secret.name), *adopted}
+    newest = versions[0] if versions else None
     for service in swarm.services:
         if service.restart_risks is NO_RISKS:
             continue
-        targets = _targets_of_secret(service, secret, desired.instance, swarm, adopted)
-        if targets and (harms := restart_harms(service, targets, desired, swarm)):
+        files = _files_of_secret(service, secret, own_ids, swarm)
+        if files and (harms := restart_harms(service, secret, newest, files, desired, swarm)):
             yield service, harms
 
 
-def _targets_of_secret(
-    service: Service,
-    secret: DesiredSecret,
-    instance: str,
-    swarm: SwarmView,
-    adopted: Collection[str],
+def _files_of_secret(
+    service: Service, secret: DesiredSecret, own_ids: Collection[str], swarm: SwarmView
 ) -> set[str]:
     """Return the files that the service has from a secret, or gets by a rotation or an adoption."""
-    own_ids = {version.id for version in swarm.versions_of(instance, secret.name)}
-    own_ids.update(swarm.ids_being_adopted(secret.name), adopted)
-    aliases = {name for _, name in secret.aliases}
-    targets = set()
+    file_by_alias = {name: file for file, name in secret.aliases}
+    files = set()
     for ref in service.references:
-        is_hand_made = ref.secret_id not in swarm.version_by_id and (
-            ref.secret_name in aliases or match_hand_made_name(secret, ref.secret_name)
-        )
-        if is_hand_made or ref.secret_id in own_ids:
-            targets.add(ref.target)
-    for mapping in secret.services:
-        if mapping.service == service.name:
-            targets.update(file.target for file in mapping.files if file.target)
-            return targets or set(secret.names.values())  # the default targets
-    return targets
+        if ref.secret_id in own_ids:
+            files.add(ref.file)
+        elif ref.secret_id in swarm.version_by_id:
+            continue
+        elif ref.secret_name in file_by_alias:
+            files.add(file_by_alias[ref.secret_name])
+        elif match := match_hand_made_name(secret, ref.secret_name):
+            files.add(match.file)
+    if not files and any(mapping.service == service.name for mapping in secret.services):
+        return set(secret.names)
+    return files
 
 
 def services_awaiting_restart(
@@ -128,14 +217,19 @@ def services_awaiting_restart(
 ) -> list[str]:
     """Return the names of the services for whose restart `approve` is needed, now or soon.
 
+    That includes a database whose stack is removed.
+
     Args:
         newest: The version to approve; None if it is not mirrored yet.
     """
-    return sorted(
+    names = {
         service.name
         for service, _ in services_harmed_by_rotation(secret, desired, swarm)
         if newest is None or _may_need_update(service, newest, swarm)
-    )
+    }
+    databases = database_values(desired, swarm).get(secret.source, ())
+    names.update(d.service for d in databases if d.secret == secret.name and d.is_outdated)
+    return sorted(names)
 
 
 def _may_need_update(service: Service, newest: SecretVersion, swarm: SwarmView) -> bool:

@@ -24,6 +24,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
+from bridge.decide.versions.databases import databases_against_deploy_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, is_usable
 from bridge.model.advice.step import Shell, Step
@@ -264,6 +265,8 @@ def _versions_usable_for_aliases(
     for version in target.versions:
         facts = replace(target.facts_of(version), is_read_from_vault=version.id in readable)
         if not is_usable(version, HandoutPurpose.ROLLOUT, facts):
+            continue
+        if databases_against_deploy_of(version, target.databases, swarm):
             continue
         if _is_kept_from_aliases_by_quarantine(version, target, swarm) and not (
             urgent and version.is_rollout_complete

@@ -20,6 +20,7 @@ from bridge.decide.versions.content_age import (
     content_date_label_writes,
     with_earlier_content,
 )
+from bridge.decide.versions.databases import database_values
 from bridge.decide.versions.prune import orphaned_file_removals
 from bridge.decide.versions.target import SecretTarget, find_target
 from bridge.model.cycle.actions import Chain, CreateSecret, MintGeneration, NoteState
@@ -68,6 +69,8 @@ def find_targets(context: Context) -> tuple[list[SecretTarget], bool]:
         )
         for secret in context.desired.secrets
     ]
+    if databases := database_values(context.desired, context.swarm):
+        targets = [replace(t, databases=databases.get(t.secret.source, ())) for t in targets]
     frozen = hold_if_many_secrets_missing(targets) is not None
     return [
         with_hold_until_second_read(target, context.memory, context.vault) for target in targets

@@ -126,6 +126,7 @@ def _ids_kept_although_unneeded(
     # A generation stays until it is labelled as expired or revoked. For example, only its Docker
     # secret tells the bridge that it still has to rotate a static role.
     kept.update(v.id for v in target.versions if v.leased and not v.leased.gone_at)
+    kept.update(v.id for v in own if v.databases)  # a database may accept no other value
     if retain.versions > 1:
         # Newer versions that are deleted in Vault must not push out what `rollback` would choose.
         former = default_rollback_target(target.versions, facts_of=target.facts_of)

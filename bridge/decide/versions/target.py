@@ -19,6 +19,7 @@ from dataclasses import dataclass, field, replace
 from itertools import pairwise
 
 from bridge.decide.versions.approvals import is_damage_approved, reference_versions_for_damage_check
+from bridge.decide.versions.databases import DatabaseValue
 from bridge.decide.versions.docker_names import taken_name_of_version
 from bridge.decide.versions.late_writes import (
     continued_rollback,
@@ -96,6 +97,7 @@ class SecretTarget:
             service is updated then.
         not_remade: The reason why the current version cannot be mirrored again, although an
             operator has requested that with ``resync``.
+        databases: What the databases in the swarm were set up with, of all secrets of its path.
         alias_names: The names that aliases have reserved, in lower case. No version gets one.
     """
 
@@ -117,6 +119,7 @@ class SecretTarget:
     is_rotation_unfinished: bool = False
     unread: bool = False
     not_remade: Hold | None = None
+    databases: Sequence[DatabaseValue] = ()
     alias_names: Container[str] = field(default=(), compare=False, repr=False)
 
     @property
@@ -131,6 +134,11 @@ class SecretTarget:
     def newest(self) -> SecretVersion | None:
         """The newest mirrored version from the configured source; None if there is none."""
         return self.versions[0] if self.versions else None
+
+    @property
+    def own_databases(self) -> list[DatabaseValue]:
+        """Those of ``databases`` that have this secret itself."""
+        return [database for database in self.databases if database.secret == self.secret.name]
 
     @property
     def newest_usable(self) -> SecretVersion | None:

@@ -4,6 +4,7 @@ The labels record which version a Docker secret holds, whether it is good, for w
 quarantined, and which rollouts have started. No hash of the value is stored.
 """
 
+import json
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
@@ -36,6 +37,7 @@ from bridge.model.versions.labels import (
     BLOCKED,
     CONTENT,
     CONTENT_ORIGIN,
+    DATABASES,
     DELETION,
     DEPLOY,
     FAILED,
@@ -62,6 +64,7 @@ from bridge.model.versions.labels import (
     UNUSED,
     WARNED,
     label_names_by_service,
+    none_if_damaged,
     origin_of,
     read_labels_with_prefix,
 )
@@ -126,6 +129,7 @@ class SecretVersion:
         keys: The public keys in its files; None if unknown, or if it was issued.
         flaws: The signs of damage with which it was mirrored, as a message.
         is_warned_of: Whether ``flaws`` has one of a certificate that nobody has approved.
+        databases: The files that each database in the swarm was set up with, by service name.
         aliased: The raw label that lists its aliases: see ``former_aliases``.
         in_aliases: The aliases that hold the files whose own Docker secret was removed, by file.
         read_from: The Docker secret that it was parsed from, if any.
@@ -175,6 +179,7 @@ class SecretVersion:
     keys: KeysByFile | None = None
     flaws: str | None = None
     is_warned_of: bool = False
+    databases: Mapping[str, tuple[str, ...]] = frozendict()
     aliased: str = ""
     in_aliases: Mapping[str, StoredFile] = frozendict()
     read_from: DockerSecret | None = field(default=None, repr=False, compare=False)
@@ -762,6 +767,11 @@ def _parse_deletion_state(label: str, *, damaged: Deletion) -> Deletion:
         return damaged
 
 
+@none_if_damaged
+def _read_databases(text: str) -> Mapping[str, tuple[str, ...]]:
+    return {name: tuple(map(str, files)) for name, files in json.loads(text).items()}
+
+
 def _read_label[T](labels: Mapping[str, str], name: str, read: Callable[[str], T]) -> T | None:
     return read(labels[name]) if name in labels else None
 
@@ -816,6 +826,8 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         keys=read_keys(labels.get(KEYS, "")),
         flaws=labels.get(FLAWS),
         is_warned_of=WARNED in labels,
+        databases=(_read_databases(labels[DATABASES]) if DATABASES in labels else None)
+        or _EMPTY_MAP,
         aliased=labels.get(ALIASED, ""),
         read_from=secret,
     )

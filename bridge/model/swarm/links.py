@@ -361,6 +361,8 @@ def _service_node(service_id: str, service: Service | None, tasks: Collection[Ta
     needs = set[str]().union(*(task.secret_ids for task in tasks if task.unfinished))
     if service:
         keys.append(service_key(service.name))
+        if image := service.restart_risks.image:
+            keys.append(("image", image))  # such services are updated one at a time
         needs.update(service.secret_ids, service.docker_ids, service.previous or ())
     mounts = needs.union(*(task.secret_ids for task in tasks))
     return _GraphNode(tuple(keys), is_service=True, mounts=tuple(mounts), needs=tuple(needs))

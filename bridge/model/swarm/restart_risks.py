@@ -1,14 +1,15 @@
-"""Guesses from a service's spec whether a restart could destroy something.
+"""The facts in a service's spec that say whether a restart could destroy something.
 
-The signs are that it seems to be a Vault server or a database, or that `start-first` would put two
-tasks on one volume. ``decide/services/restart_harm.py`` holds the rotation of such a service.
+The mounts and the update settings are known. That a service is Vault or a database is a guess.
+``decide/services/restart_harm.py`` holds the rotation of such a service.
 
-The guard hides the mounts, command and variables that the guess rests on, and shows its result.
+The guard hides the image, mounts, command and variables, and shows these facts instead.
 """
 
+import hashlib
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from posixpath import normpath
 from typing import Any
 
@@ -16,6 +17,9 @@ Json = Mapping[str, Any]
 
 RESTART_RISKS = "RestartRisks"
 """Key that the guard adds to a TaskTemplate, with the risks of the real spec."""
+
+_LONGEST_WAIT_FOR_STOP = 60 * 10**9
+"""Nanoseconds after which Swarm starts a new task although the old one has not stopped."""
 
 _VAULT_IMAGE = re.compile(r"(vault|openbao)(-(enterprise|server|fips|hsm|ubi|distroless))*")
 _VAULT_NAME = re.compile(r"(^|[_-])(vault|openbao|bao)([_-]server)?([_-]?\d+)?$")
@@ -28,20 +32,13 @@ _DATABASE_IMAGE = re.compile(
     r"(postgres|postgresql|postgis|pgvector|timescaledb|mysql|mariadb|percona|mongo|mongodb)"
     r"(-server|-ha|-repmgr|-galera)?$"
 )
+_BACKUP_COMMAND = re.compile(r"\b(pg_dump|pg_dumpall|mysqldump|mariadb-dump|mongodump|backup)\b")
 _DATA_FOLDER = re.compile(
-    r"(/var/lib/(postgresql|mysql)|/data/db|/bitnami/(postgresql|mysql|mariadb|mongodb))(/|$)"
+    r"/var/lib/postgresql(/data|/\d+/\w+)?|/home/postgres/pgdata(/data)?|/var/lib/mysql|/data/db"
+    r"|/bitnami/(postgresql|mysql|mariadb|mongodb)(/data)?"
 )
-_DUMP_COMMAND = re.compile(r"\b(pg_dump|pg_dumpall|mysqldump|mariadb-dump|mongodump)\b")
-# The variables from which the official images, and Bitnami's, create a server's first users.
-_SETUP_VARIABLE = re.compile(
-    r"(POSTGRES|POSTGRESQL|MYSQL|MARIADB|MONGO_INITDB|MONGODB)(_ROOT|_POSTGRES|_ADMIN)?"
-    r"_(PASSWORD|PASSWORD_HASH|USER|USERNAME)_FILE"
-)
-# MYSQL_ROOT_HOST is a server's variable, and does not match.
-_DATABASE_ADDRESS = re.compile(
-    r"(.*_)?(POSTGRES|POSTGRESQL|PG|MYSQL|MARIADB|MONGO|MONGODB|DB|DATABASE)"
-    r"_?(HOST|HOSTNAME|SERVER|ADDR|ADDRESS|URL|URI)"
-)
+_DATA_FOLDER_OPTION = re.compile(r"(?:--datadir|--dbpath|\s-D)[= ](/\S+)")
+_POSTGRES_BEFORE_18 = re.compile(r":([^/]*pg)?(9|1[0-7])\b[^/]*$")
 
 # Sockets, and the parts of a node that agents and log collectors mount. No task keeps data there.
 _NO_DATA = re.compile(
@@ -54,35 +51,32 @@ _NO_DATA = re.compile(
 class RestartRisks:
     """The facts of a spec from which ``restart_harms`` decides whether a restart may do harm.
 
+    A mount counts only if it is writable, and the next task gets it too.
+
     Attributes:
-        overlaps_on_mount: Whether `start-first` would put a second task on a writable mount that
-            one task has to itself.
-        setup_files: The paths of the secret files that a database reads only at its first set-up.
+        image: A digest of the image's name without its tag; None without a writable mount.
+        starts_first: Whether it has a mount, and `start-first` for updates or rollbacks.
+        stops_slowly: Whether it has a mount, and a task may take longer to stop than Swarm waits.
+        has_mount_per_slot: Whether a mount is named after the slot, so that no replicas share it.
+        has_local_volume: Whether it has a volume that Docker creates empty on any other node.
+        has_database_image: Whether it has a database's image, and runs no backup with it.
+        has_database_folder: Whether a mount is at a database's data folder, or inside one.
+        keeps_database: Whether a mount has the whole data folder, so that the next task finds it.
     """
 
-    overlaps_on_mount: bool = False
+    image: str | None = None
+    starts_first: bool = False
+    stops_slowly: bool = False
+    has_mount_per_slot: bool = False
+    has_local_volume: bool = False
     seems_vault: bool = False
-    seems_database: bool = False
-    setup_files: frozenset[str] = frozenset()
+    has_database_image: bool = False
+    has_database_folder: bool = False
+    keeps_database: bool = False
 
     def write(self) -> dict[str, Any]:
         """Return the risks as the guard shows them."""
-        return {
-            "OverlapsOnMount": self.overlaps_on_mount,
-            "SeemsVault": self.seems_vault,
-            "SeemsDatabase": self.seems_database,
-            "SetupFiles": sorted(self.setup_files),
-        }
-
-    @classmethod
-    def read(cls, shown: Json) -> RestartRisks:
-        """Parse the risks that the guard shows."""
-        return cls(
-            overlaps_on_mount=bool(shown["OverlapsOnMount"]),
-            seems_vault=bool(shown["SeemsVault"]),
-            seems_database=bool(shown["SeemsDatabase"]),
-            setup_files=frozenset(shown["SetupFiles"]),
-        )
+        return {name: value for name, value in asdict(self).items() if value}
 
 
 NO_RISKS = RestartRisks()
@@ -94,18 +88,32 @@ def restart_risks_of(spec: Json) -> RestartRisks:
     container = template.get("ContainerSpec") or {}
     variables = dict(entry.partition("=")[::2] for entry in container.get("Env") or ())
     if RESTART_RISKS in template:
-        risks = RestartRisks.read(template[RESTART_RISKS])
+        risks = RestartRisks(**template[RESTART_RISKS])
     elif variables.get("BRIDGE_HOST", "").endswith("{{.Task.Name}}"):
         risks = NO_RISKS  # a bridge or its guard; only the leader writes to the evidence's mount
     else:
-        seems_database = _seems_database(container, variables)
-        risks = RestartRisks(
-            overlaps_on_mount=_overlaps_on_mount(spec),
-            seems_vault=_seems_vault(str(spec.get("Name")), container, variables),
-            seems_database=seems_database,
-            setup_files=_setup_files(container, variables) if seems_database else frozenset(),
-        )
+        risks = _risks_in_real_spec(spec, container, variables)
     return NO_RISKS if risks == NO_RISKS else risks  # most services share one object
+
+
+def _risks_in_real_spec(spec: Json, container: Json, variables: Mapping[str, str]) -> RestartRisks:
+    image, command = _image_name(container), _command_line(container)
+    writable = writable_mounts(container)
+    mounts = list(filter(_is_handed_to_next_task, writable))
+    orders = [(spec.get(key) or {}).get("Order") for key in ("UpdateConfig", "RollbackConfig")]
+    grace = container.get("StopGracePeriod") or 0
+    return RestartRisks(
+        image=hashlib.sha256(image.encode()).hexdigest()[:16] if writable else None,
+        starts_first=bool(mounts) and "start-first" in orders,
+        stops_slowly=bool(mounts) and grace >= _LONGEST_WAIT_FOR_STOP,
+        has_mount_per_slot=any(".Task.Slot" in mount["Source"] for mount in mounts),
+        has_local_volume=any(map(_is_local_volume, mounts)),
+        seems_vault=_seems_vault(str(spec.get("Name")), container, variables),
+        has_database_image=bool(_DATABASE_IMAGE.search(image))
+        and not _BACKUP_COMMAND.search(command),
+        has_database_folder=any(_is_database_folder(mount, variables) for mount in writable),
+        keeps_database=any(_has_whole_database(mount, container, variables) for mount in mounts),
+    )
 
 
 def writable_mounts(container: Json) -> list[Json]:
@@ -118,29 +126,17 @@ def writable_mounts(container: Json) -> list[Json]:
     ]
 
 
-def mounts_shared_with_next_task(container: Json) -> list[Json]:
-    """Return the writable mounts that a task hands on to its replacement.
-
-    An anonymous volume belongs to one task, as does a source with the task's id or name in it.
-    """
-    return [
-        mount
-        for mount in writable_mounts(container)
-        if (source := mount.get("Source")) and not re.search(r"\.Task\.(ID|Name)", source)
-    ]
+def _is_handed_to_next_task(mount: Json) -> bool:
+    """An anonymous volume belongs to one task, as does a source with the task's id or name."""
+    source = mount.get("Source")
+    return bool(source) and not re.search(r"\.Task\.(ID|Name)", str(source))
 
 
-def _overlaps_on_mount(spec: Json) -> bool:
-    orders = ((spec.get(key) or {}).get("Order") for key in ("UpdateConfig", "RollbackConfig"))
-    if "start-first" not in orders:
-        return False
-    template, mode = spec["TaskTemplate"], spec.get("Mode") or {}
-    mounts = mounts_shared_with_next_task(template.get("ContainerSpec") or {})
-    replicas = (mode.get("Replicated") or {}).get("Replicas", 1)  # a global one has 1 on each node
-    if replicas <= 1 or (template.get("Placement") or {}).get("MaxReplicas") == 1:
-        return bool(mounts)
-    # Replicas share their mounts already, except one that is named after the slot.
-    return any(".Task.Slot" in mount["Source"] for mount in mounts)
+def _is_local_volume(mount: Json) -> bool:
+    """With options, the local driver mounts something else, such as a share of NFS."""
+    driver = (mount.get("VolumeOptions") or {}).get("DriverConfig") or {}
+    is_plain = driver.get("Name") in (None, "", "local") and not driver.get("Options")
+    return mount.get("Type") == "volume" and is_plain
 
 
 def _image_name(container: Json) -> str:
@@ -156,36 +152,31 @@ def _seems_vault(name: str, container: Json, variables: Mapping[str, str]) -> bo
     command = _command_line(container)
     if _VAULT_SERVER.search(command):
         return True
-    if _VAULT_CLIENT.search(command):
+    # The image's entry point starts a server for the bare word, whatever else the command runs.
+    if _VAULT_CLIENT.search(command) and "server" not in command.split():
         return False  # agents and scripts use the server's image too
     if _VAULT_IMAGE.fullmatch(_image_name(container)) or _VAULT_NAME.search(name):
         return True
     return any(map(_VAULT_VARIABLE.fullmatch, variables))
 
 
-def _seems_database(container: Json, variables: Mapping[str, str]) -> bool:
-    image, mounts = _image_name(container), writable_mounts(container)
-    # Clients use the servers' variables too, and add an address. That alone rules out no server,
-    # since a stack may give all its services one set of variables.
-    has_address = any(map(_DATABASE_ADDRESS.fullmatch, variables))
-    if has_address and "backup" in image:
-        return False  # it may even mount the server's volume
-    if any(_DATA_FOLDER.match(mount.get("Target") or "") for mount in mounts):
-        return True
-    if _DUMP_COMMAND.search(_command_line(container)):
-        return False  # backups use the server's image too
-    if _DATABASE_IMAGE.search(image):
-        return True
-    return bool(mounts) and not has_address and any(map(_SETUP_VARIABLE.fullmatch, variables))
+def _is_within(path: str, mount: Json) -> bool:
+    return f"{normpath(path)}/".startswith(f"{normpath(mount.get('Target') or '')}/")
 
 
-def _setup_files(container: Json, variables: Mapping[str, str]) -> frozenset[str]:
-    """Return the paths in the set-up variables at which the service has a secret, or may get one.
+def _is_database_folder(mount: Json, variables: Mapping[str, str]) -> bool:
+    is_usual = _DATA_FOLDER.match(mount.get("Target") or "") is not None
+    return is_usual or ("PGDATA" in variables and _is_within(variables["PGDATA"], mount))
 
-    Any other value stays behind the guard, since it may be a password in the wrong variable.
-    """
-    targets = {(ref.get("File") or {}).get("Name") for ref in container.get("Secrets") or ()}
-    values = (value for name, value in variables.items() if _SETUP_VARIABLE.fullmatch(name))
-    # /var/run is a link to /run in the images.
-    paths = (normpath(re.sub(r"^/var/run/secrets/", "/run/secrets/", value)) for value in values)
-    return frozenset(path for path in paths if path.startswith("/run/secrets/") or path in targets)
+
+def _has_whole_database(mount: Json, container: Json, variables: Mapping[str, str]) -> bool:
+    target = normpath(mount.get("Target") or "")
+    image = str(container.get("Image")).partition("@")[0]
+    if target == "/var/lib/postgresql" and _POSTGRES_BEFORE_18.search(image):
+        # These images declare a volume at `data` below it, which is new for each task.
+        folder = variables.get("PGDATA", f"{target}/data")
+        return _is_within(folder, mount) and not folder.startswith(f"{target}/data")
+    option = _DATA_FOLDER_OPTION.search(_command_line(container))
+    if folder_in_spec := option[1] if option else variables.get("PGDATA"):
+        return _is_within(folder_in_spec, mount)
+    return _DATA_FOLDER.fullmatch(target) is not None

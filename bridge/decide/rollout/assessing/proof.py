@@ -87,6 +87,8 @@ def _newest_version_if_candidate(target: SecretTarget, context: Context) -> Secr
     newest = target.versions[0]
     if newest.is_rollout_complete or newest.quarantined or newest.id in target.retired_ids:
         return None
+    if any(database.awaits_approval for database in target.own_databases):
+        return None  # a database stays up on a value that it does not accept
     return newest
 
 

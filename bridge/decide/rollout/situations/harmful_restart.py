@@ -4,61 +4,134 @@ Unlike other holds, this one applies to rollbacks, repairs and leaked credential
 the service like any other update, and lost data weighs more than their delay.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
+from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import Assessment, expiry_notice
 from bridge.decide.services.restart_harm import (
+    KEEPS_FIRST_VALUE,
     Harm,
     describe_harms,
     restart_harms,
     steps_against_harms,
 )
 from bridge.decide.versions.approvals import is_restart_approved
+from bridge.decide.versions.databases import (
+    DatabaseValue,
+    databases_against_deploy_of,
+    databases_in_the_way,
+    is_leased_login,
+    seems_database,
+)
+from bridge.decide.versions.target import SecretTarget
+from bridge.model.advice.step import Command
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.swarm.service import Task
 
 
 def hold_if_restart_may_harm(rollout: Assessment, binding: Binding) -> Hold | None:
-    """Hold a change that would restart a service which that may harm."""
+    """Hold a change whose restart may do harm, or whose value a database may not accept."""
     harms, name = _unapproved_harms(rollout, binding), rollout.service.name
-    if not harms:
-        return None
-    if _does_expiry_override_hold(binding):
+    if harms and _does_expiry_override_hold(rollout, binding):
         return expiry_notice(binding, "its restart may do harm")
-    message = f"{name} is not restarted, since {describe_harms(name, harms)}"
-    return binding.make_hold(Reason.RESTART_UNSAFE, message, steps=steps_against_harms(harms))
+    if harms:
+        message = f"{name} is not restarted, since {describe_harms(name, harms)}"
+        steps = steps_against_harms(name, harms, Command("approve"))
+        return binding.make_hold(Reason.RESTART_UNSAFE, message, steps=steps)
+    if database := _database_in_the_way(rollout, binding):
+        return _hold_for_database(database, binding.target, rollout.context, name)
+    return None
 
 
 def is_restart_held(rollout: Assessment, binding: Binding) -> bool:
     """Return whether a change is due, and ``hold_if_restart_may_harm`` holds it."""
-    if binding.swap is None or _does_expiry_override_hold(binding):
+    if binding.swap is None or _does_expiry_override_hold(rollout, binding):
         return False
-    return bool(_unapproved_harms(rollout, binding))
+    return bool(_unapproved_harms(rollout, binding) or _database_in_the_way(rollout, binding))
 
 
-def _does_expiry_override_hold(binding: Binding) -> bool:
-    # The expiry is a certain outage, and most other services only keep uploads on their mount.
-    risks = binding.service.restart_risks
-    return binding.is_expiring and not (risks.seems_database or risks.seems_vault)
+def hold_that_no_service_reports(
+    target: SecretTarget, rollouts: Sequence[Assessment], context: Context
+) -> Hold | None:
+    """Return the hold of a value for a database, unless the hold of some service reports it.
+
+    None does once the stack is removed, or after a deploy that has named the new version.
+    """
+    databases = [database for database in target.own_databases if database.awaits_approval]
+    if target.secret.aliases and target.newest_usable:
+        databases += databases_against_deploy_of(
+            target.newest_usable, target.databases, context.swarm
+        )
+    name = target.secret.name
+    if databases and not any(is_restart_held(r, r.bindings[name]) for r in rollouts):
+        return _hold_for_database(databases[0], target, context)
+    return None
+
+
+def _hold_for_database(
+    database: DatabaseValue, target: SecretTarget, context: Context, service_name: str = ""
+) -> Hold:
+    """Return a hold that names all harms to the database, since one `approve` allows them all."""
+    name, swarm = database.service, context.swarm
+    service = swarm.service_by_name.get(name)
+    harms = (
+        restart_harms(service, target.secret, None, (), context.desired, swarm) if service else []
+    )
+    harms.append(KEEPS_FIRST_VALUE)
+    is_own = database.secret == target.secret.name
+    approve = Command("approve", secrets=() if is_own else (database.secret,))
+    return Hold(
+        secret=target.secret.name,
+        service=service_name,
+        reason=Reason.RESTART_UNSAFE,
+        message=f"the new value is held with {name}, since {describe_harms(name, harms)}",
+        steps=steps_against_harms(name, harms, approve),
+    )
+
+
+def _database_in_the_way(rollout: Assessment, binding: Binding) -> DatabaseValue | None:
+    """Return a database that may not accept the value which a change gives to its client."""
+    databases, current, wanted = binding.target.databases, binding.current, binding.wanted
+    if not databases or wanted is None:
+        return None
+    is_by_operator = current is not None and current.rolled_back
+    if binding.is_repair or (binding.is_rollback and not is_by_operator):
+        return None  # the service fails without this change, and a guess keeps no service down
+    others = (database for database in databases if database.service != rollout.service.name)
+    files = set(_changing_files(binding))
+    return next(databases_in_the_way(others, current, wanted, files, rollout.context.swarm), None)
+
+
+def _does_expiry_override_hold(rollout: Assessment, binding: Binding) -> bool:
+    """The expiry is a certain outage, and most services only keep uploads on their mount."""
+    service, secret = binding.service, binding.target.secret
+    if not binding.is_expiring or service.restart_risks.has_database_folder:
+        return False
+    if is_leased_login(secret):
+        return True
+    return not (seems_database(service, rollout.context.swarm) or service.restart_risks.seems_vault)
 
 
 def _unapproved_harms(rollout: Assessment, binding: Binding) -> list[Harm]:
-    service, context = rollout.service, rollout.context
-    harms = restart_harms(service, _changing_targets(binding), context.desired, context.swarm)
+    service, context, target = rollout.service, rollout.context, binding.target
+    files = _changing_files(binding)
+    harms = restart_harms(
+        service, target.secret, binding.wanted, files, context.desired, context.swarm
+    )
     if not harms:
         return []
     # An approval covers one try, and that try's rollback.
     wanted = None if binding.is_rollback else binding.wanted
     failed_at = wanted.failed_or_blocked_at(service.id) if wanted else None
-    if is_restart_approved(binding.target.versions, context.swarm, after=failed_at):
+    if is_restart_approved(target.versions, context.swarm, after=failed_at):
         return []
     return [harm for harm in harms if not _is_harmless_now(harm, rollout, binding)]
 
 
-def _changing_targets(binding: Binding) -> Iterator[str]:
-    """Yield the files that the change adds, or whose content it may change."""
+def _changing_files(binding: Binding) -> Iterator[str]:
+    """Yield the files of the secret that the change adds, or whose content it may change."""
     wanted = binding.wanted
     # Compare file by file: a version's id is that of its first file, and says nothing of the rest.
     same_files = {
@@ -69,15 +142,15 @@ def _changing_targets(binding: Binding) -> Iterator[str]:
     }
     for ref in binding.files.references:
         if (ref.secret_id, ref.file) not in same_files:
-            yield ref.target
+            yield binding.files.becomes.get(ref.target, ref.file)
     for file in binding.files.adds:
-        yield file.target or binding.name
+        yield file.file
 
 
 def _is_harmless_now(harm: Harm, rollout: Assessment, binding: Binding) -> bool:
     tasks, service_id = _tasks_at_stake(rollout), rollout.service.id
     left = binding.current if binding.is_rollback else None
-    if harm == Harm.KEEPS_FIRST_VALUE:
+    if harm == KEEPS_FIRST_VALUE:
         # Its data keeps the former value even while no task runs. But it may get that value back.
         has_failed = left is not None and left.failed_or_blocked_at(service_id) is not None
         return not tasks and (has_failed or (binding.has_lost_file and binding.is_repair))

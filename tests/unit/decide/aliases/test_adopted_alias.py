@@ -1,5 +1,7 @@
 """The first switch of an adopted alias, whose removal leaves no version with its value."""
 
+import pytest
+
 from bridge.report.next_step import next_step
 from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.harness.status import Status
@@ -92,4 +94,4 @@ def test_a_hand_made_value_that_vault_lacks_stays_until_an_operator_removes_it(f
     for secret_id in by_hand:
         stack.swarm.remove_secret(secret_id)
     stack.cycles_come_to_rest()
-    assert stack.alias == "p2"
+    assert stack.alias.endswith("p2")

@@ -8,20 +8,18 @@ from bridge.guard.shown import visible_service
 from bridge.model.swarm.restart_risks import NO_RISKS, restart_risks_of
 
 START_FIRST = {"Order": "start-first"}
-PASSWORD = "POSTGRES_PASSWORD_FILE=/run/secrets/pw"
 
 
 def volume(source="data", target="/srv", **fields):
     return {"Type": "volume", "Source": source, "Target": target, **fields}
 
 
-def spec_of(name="a", *, replicas=1, update=START_FIRST, rollback=None, limit=0, **container):
+def spec_of(name="a", *, update=START_FIRST, rollback=None, **container):
     return {
         "Name": name,
-        "Mode": {"Global": {}} if replicas is None else {"Replicated": {"Replicas": replicas}},
         "UpdateConfig": update,
         "RollbackConfig": rollback,
-        "TaskTemplate": {"ContainerSpec": container, "Placement": {"MaxReplicas": limit}},
+        "TaskTemplate": {"ContainerSpec": container},
     }
 
 
@@ -39,11 +37,8 @@ def risks_of(*name, **fields):
         (volume("/srv/data", Type="bind"), {}, True),
         (volume("/run/media/disk/data", Type="bind"), {}, True),
         (volume(), {"update": None, "rollback": START_FIRST}, True),
-        (volume(), {"replicas": None}, True),
-        (volume(), {"replicas": 3, "limit": 1}, True),
-        (volume("data-{{.Task.Slot}}"), {"replicas": 3}, True),
+        (volume("data-{{.Task.Slot}}"), {}, True),
         (volume(), {"update": {"Order": "stop-first"}}, False),
-        (volume(), {"replicas": 2}, False),
         (volume(ReadOnly=True), {}, False),
         (volume(""), {}, False),
         (volume("data-{{.Task.ID}}"), {}, False),
@@ -51,12 +46,45 @@ def risks_of(*name, **fields):
         (volume("/var/run/docker.sock", Type="bind"), {}, False),
         (volume("/var/run/postgresql/", Type="bind"), {}, False),
         (volume("/etc/localtime", Type="bind"), {}, False),
-        (volume("/var/lib/docker/volumes", Type="bind"), {"replicas": None}, False),
+        (volume("/var/lib/docker/volumes", Type="bind"), {}, False),
         (volume("/var/lib/docker/volumes/db/_data", Type="bind"), {}, True),
     ],
 )
-def test_two_tasks_on_one_mount(mount, fields, expected):
-    assert risks_of(Mounts=[mount], **fields).overlaps_on_mount == expected
+def test_start_first_with_a_mount_that_the_next_task_gets(mount, fields, expected):
+    assert risks_of(Mounts=[mount], **fields).starts_first == expected
+
+
+@pytest.mark.parametrize(
+    ("seconds", "mounts", "expected"),
+    [(60, [volume()], True), (59, [volume()], False), (300, [], False)],
+)
+def test_a_stop_that_swarm_does_not_wait_for(seconds, mounts, expected):
+    assert risks_of(Mounts=mounts, StopGracePeriod=seconds * 10**9).stops_slowly == expected
+
+
+@pytest.mark.parametrize(
+    ("mount", "expected"),
+    [
+        (volume(), True),
+        (volume(VolumeOptions={"Labels": {"a": "b"}, "DriverConfig": {"Name": "local"}}), True),
+        (volume(VolumeOptions={"DriverConfig": {"Options": {"type": "nfs"}}}), False),
+        (volume(VolumeOptions={"DriverConfig": {"Name": "rexray/ebs"}}), False),
+        (volume("/srv/data", Type="bind"), False),
+        (volume(Type="cluster"), False),
+        (volume(ReadOnly=True), False),
+        (volume(""), False),
+    ],
+)
+def test_a_volume_that_another_node_would_create_empty(mount, expected):
+    assert risks_of(Mounts=[mount]).has_local_volume == expected
+
+
+def test_an_image_is_the_same_under_any_tag():
+    def image(name):
+        return risks_of(Image=name, Mounts=[volume()]).image
+
+    assert image("mongo:7@sha256:00") == image("docker.io/library/mongo:8") != image("shop")
+    assert risks_of(Image="mongo").image is None
 
 
 @pytest.mark.parametrize(
@@ -65,6 +93,11 @@ def test_two_tasks_on_one_mount(mount, fields, expected):
         ("a", {"Image": "example.net:5000/hashicorp/vault:1.19@sha256:00"}, True),
         ("a", {"Image": "openbao/openbao-ubi", "Args": ["server"]}, True),
         ("a", {"Command": ["sh", "-c", "/bin/bao server & bao operator init"]}, True),
+        (
+            "a",
+            {"Image": "vault", "Args": ["sh", "-c", "entrypoint.sh server & vault operator raft"]},
+            True,
+        ),
         ("a", {"Env": ["VAULT_LOCAL_CONFIG={}"]}, True),
         ("infra_vault-2", {}, True),
         ("shop_vault", {"Image": "hashicorp/vault", "Args": ["agent"]}, False),
@@ -77,48 +110,58 @@ def test_vault(name, container, expected):
 
 
 @pytest.mark.parametrize(
-    ("image", "variables", "target", "expected"),
+    ("image", "target", "more", "seems", "keeps"),
     [
-        ("postgres:17", [PASSWORD], None, True),
-        ("postgres", ["POSTGRES_PASSWORD_FILE=/var/run/secrets/./pw"], None, True),
-        ("bitnami/mariadb-galera", ["MARIADB_ROOT_PASSWORD_FILE=/run/secrets/pw"], None, True),
-        ("own", [PASSWORD], "/srv", True),
-        ("own", [PASSWORD, "POSTGRES_HOST=db"], "/var/lib/postgresql/data", True),
-        ("own", ["MYSQL_PASSWORD_FILE=/run/secrets/pw", "MYSQL_ROOT_HOST=%"], "/srv", True),
-        ("postgres", ["BACKUP_KEY_FILE=/run/secrets/pw"], None, False),
-        ("nextcloud", [PASSWORD, "POSTGRES_HOST=db"], "/var/www/html", False),
-        ("own", [PASSWORD, "SHOP_DB_HOST=db"], "/uploads", False),
-        ("own", [PASSWORD], None, False),
-        ("postgres-backup-local", [PASSWORD, "POSTGRES_HOST=db"], "/var/lib/postgresql", False),
-        ("postgres-with-backup", [PASSWORD], "/var/lib/postgresql", True),
+        ("postgres:17", "/var/lib/postgresql/data", {}, True, True),
+        (
+            "postgres:17",
+            "/var/lib/postgresql/data/",
+            {"Env": ["PGDATA=/var/lib/postgresql/data/a"]},
+            True,
+            True,
+        ),
+        ("postgres:18", "/var/lib/postgresql", {}, True, True),
+        ("postgres:17-alpine", "/var/lib/postgresql", {}, True, False),
+        ("postgres:17@sha256:00", "/var/lib/postgresql", {}, True, False),
+        ("postgres:17", "/var/lib/postgresql/date", {}, True, False),
+        ("postgres:17", "/var/lib/postgres/data", {}, True, False),
+        ("postgres:17", "/var/lib/postgresql/data", {"Env": ["PGDATA=/pg"]}, True, False),
+        ("postgres", None, {}, True, False),
+        ("mongo", "/data", {}, True, False),
+        ("mongo", "/data", {"Args": ["--dbpath", "/data/rs0"]}, True, True),
+        ("bitnami/mariadb-galera", "/bitnami/mariadb", {}, True, True),
+        ("own", "/var/lib/mysql", {}, True, True),
+        ("own", "/pg", {"Env": ["PGDATA=/pg"]}, True, True),
+        (
+            "own",
+            "/uploads",
+            {"Env": ["POSTGRES_PASSWORD_FILE=/run/secrets/a", "PGDATA=/pg"]},
+            False,
+            False,
+        ),
+        ("postgres-exporter", None, {}, False, False),
+        ("mysql", "/backup", {"Args": ["sh", "-c", "mysqldump -h db"]}, False, False),
+        ("postgres", "/dumps", {"Command": ["/backup.sh"]}, False, False),
+        ("mysql", "/var/lib/mysql", {"Args": ["sh", "-c", "mysqldump -h db"]}, True, True),
     ],
 )
-def test_a_file_that_only_the_first_set_up_reads(image, variables, target, expected):
-    mounts = [volume(target=target)] if target else []
-    files = risks_of(Image=image, Env=variables, Mounts=mounts).setup_files
-    assert files == ({"/run/secrets/pw"} if expected else set())
+def test_a_database_and_the_mount_for_its_data(image, target, more, seems, keeps):
+    risks = risks_of(Image=image, Mounts=[volume(target=target)] if target else [], **more)
+    assert (risks.has_database_image or risks.has_database_folder) == seems
+    assert risks.keeps_database == keeps
 
 
-@pytest.mark.parametrize(("target", "expected"), [("/backup", False), ("/var/lib/mysql", True)])
-def test_a_dump_with_the_servers_image(target, expected):
-    command = ["sh", "-c", "while true; do mysqldump -h db; done"]
-    risks = risks_of(Image="mysql", Args=command, Mounts=[volume(target=target)])
-    assert risks.seems_database == expected
-
-
-def test_a_secret_outside_the_usual_folder():
-    secrets = [{"File": {"Name": "/etc/pw"}}]
-    risks = risks_of(Image="mysql", Env=["MYSQL_PASSWORD_FILE=/etc/pw"], Secrets=secrets)
-    assert risks.setup_files == {"/etc/pw"}
+def test_an_anonymous_volume_keeps_no_database():
+    risks = risks_of(Image="own", Mounts=[volume("", "/var/lib/mysql")])
+    assert (risks.has_database_folder, risks.keeps_database) == (True, False)
 
 
 def test_the_guard_shows_neither_mounts_nor_values():
-    variables = ["POSTGRES_PASSWORD_FILE=hidden", "POSTGRES_USER_FILE=/hidden"]
-    spec = spec_of(Image="postgres", Env=variables, Mounts=[volume("hidden", "/hidden")])
+    spec = spec_of(Image="hidden", Env=["PGDATA=/hidden"], Mounts=[volume("hidden", "/hidden")])
     assert "hidden" not in json.dumps(visible_service({"Spec": spec}))
 
 
 def test_the_bridge_has_no_risks():
     host = "BRIDGE_HOST={{.Node.Hostname}}/{{.Task.Name}}"
-    assert risks_of(replicas=None, Mounts=[volume()], Env=[host]) == NO_RISKS
+    assert risks_of(Mounts=[volume()], Env=[host]) == NO_RISKS
     assert risks_of(Mounts=[volume()], Env=["BRIDGE_HOST=mail"]) != NO_RISKS

@@ -5,14 +5,19 @@ from dataclasses import replace
 import pytest
 
 from bridge.check.service_settings import check_for_harmful_restarts
+from bridge.decide.versions.databases import seems_database
 from bridge.model.configuration.desired import ServiceRule
+from bridge.model.content.public_keys import FileKeys, Loadable, write_keys
 from bridge.model.cycle.actions import Annotate, NoteState, RollService
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.stored.requests import Approval
+from bridge.model.swarm.placement import Node
 from bridge.model.swarm.restart_risks import RestartRisks
+from bridge.model.swarm.service import ServiceMode
 from bridge.model.text.times import timestamp
-from bridge.model.versions.labels import GOOD, ROLL, UNUSED
+from bridge.model.versions.labels import GOOD, KEYS, ROLL, UNUSED
+from bridge.report.next_step import next_step
 from tests.support.builders import (
     NOW,
     actions_of,
@@ -33,10 +38,11 @@ from tests.support.builders import (
 )
 from tests.support.rollout_rules import serial_rollout
 
-UPLOADS = RestartRisks(overlaps_on_mount=True)
-DATA = RestartRisks(overlaps_on_mount=True, seems_database=True)
+UPLOADS = RestartRisks(starts_first=True)
+SET_UP = RestartRisks(has_database_folder=True, keeps_database=True)
+DATA = replace(SET_UP, starts_first=True)
+NO_MOUNT = RestartRisks(has_database_image=True)
 VAULT = RestartRisks(seems_vault=True)
-SET_UP = RestartRisks(seems_database=True, setup_files=frozenset({"/run/secrets/db"}))
 ALL = [UPLOADS, VAULT, SET_UP]
 
 FIRST = secret_of(1, labels={GOOD: timestamp(NOW - 9000)})
@@ -79,10 +85,10 @@ def is_held(plan):
 
 
 @pytest.mark.parametrize("risks", ALL)
-def test_it_is_held_while_the_others_go_on(risks):
+def test_it_is_held_while_the_others_go_on_unless_it_is_their_database(risks):
     plan = decide(world(risks, others=[service_of("api", "db_v1")]))
     assert is_held(plan)
-    assert rolled(plan) == {"api": "db_v2"}
+    assert rolled(plan) == ({} if risks == SET_UP else {"api": "db_v2"})
     assert "`rollout.services.srv.restart: safe`" in plan.conditions[0].message
 
 
@@ -99,9 +105,81 @@ def test_restart_safe_ends_the_hold(risks):
     assert is_held(decide(world(risks), services=(ServiceRule("api", is_restart_safe=True),)))
 
 
-def test_a_database_gets_any_other_file():
-    risks = replace(SET_UP, setup_files=frozenset({"/run/secrets/other"}))
-    assert rolled(decide(world(risks))) == {"srv": "db_v2"}
+def on_nodes(risks, nodes, *, slots=None, count=2, **service):
+    """Return a world of ``count`` nodes, in which the service has a task on each of ``nodes``."""
+    tasks = [
+        ("db_v1", {"node": n, "slot": slots[i] if slots else i + 1}) for i, n in enumerate(nodes)
+    ]
+    all_nodes = tuple(Node(id=n, name=n, attributes={"node.hostname": n}) for n in "abc"[:count])
+    state = world(risks, tasks=tasks, all_nodes=all_nodes, node_names={"a": "a"})
+    changed = replace(state.swarm.services[0], desired_tasks=len(nodes), **service)
+    return replace(state, swarm=replace(state.swarm, services=(changed,)))
+
+
+@pytest.mark.parametrize("cause", ["starts_first", "stops_slowly"])
+@pytest.mark.parametrize(
+    ("nodes", "slots", "per_slot", "passes"),
+    [
+        ("a", None, False, False),
+        ("ab", None, False, False),
+        ("aa", None, False, True),
+        ("aab", None, False, True),
+        ("aa", [1, 1], False, False),
+        ("aa", None, True, False),
+    ],
+)
+def test_tasks_overlap_on_a_mount_only_if_two_share_it_already(
+    cause, nodes, slots, per_slot, passes
+):
+    risks = RestartRisks(has_mount_per_slot=per_slot, **{cause: True})
+    assert is_held(decide(on_nodes(risks, nodes, slots=slots))) != passes
+
+
+@pytest.mark.parametrize(
+    ("nodes", "count", "service", "passes"),
+    [
+        ("a", 1, {}, True),
+        ("a", 2, {}, False),
+        ("a", 0, {}, False),
+        ("a", 2, {"constraints": ("node.hostname == a",)}, True),
+        ("a", 2, {"constraints": ("node.hostname == b",)}, False),
+        ("a", 2, {"constraints": ("node.ip == 10.0.0.1",)}, False),
+        ("ab", 2, {}, True),
+        ("ab", 3, {}, False),
+        ("ab", 3, {"kind": ServiceMode.GLOBAL}, True),
+    ],
+)
+def test_no_task_may_move_to_a_node_without_its_volume(nodes, count, service, passes):
+    state = on_nodes(RestartRisks(has_local_volume=True), nodes, count=count, **service)
+    assert is_held(decide(state)) != passes
+
+
+def test_slots_with_volumes_of_their_own_could_swap_nodes():
+    risks = RestartRisks(has_local_volume=True, has_mount_per_slot=True)
+    assert is_held(decide(on_nodes(risks, "ab")))
+    assert not is_held(decide(on_nodes(risks, "aa", count=1)))
+
+
+def test_the_cure_names_the_node_with_the_data():
+    (condition,) = decide(on_nodes(RestartRisks(has_local_volume=True), "a")).conditions
+    assert "`node.hostname == a`" in next_step(condition)
+    assert "`:ro`" in next_step(condition)
+
+
+@pytest.mark.parametrize(("risks", "passes"), [(SET_UP, True), (NO_MOUNT, False)])
+def test_a_database_gets_a_certificate_if_it_keeps_its_data(risks, passes):
+    keys = write_keys({"": FileKeys(certificates=("a",), loadable=(Loadable.CERTIFICATE,))})
+    state = world(risks, {KEYS: keys}, others=[service_of("api", "db_v1")])
+    assert rolled(decide(state)).keys() == ({"srv", "api"} if passes else {"api"})
+
+
+@pytest.mark.parametrize(("image", "expected"), [("one", ["srv"]), ("other", ["api", "srv"])])
+@pytest.mark.parametrize("is_approved", [False, True])
+def test_services_with_one_image_and_mounts_go_one_at_a_time(image, expected, is_approved):
+    risks = RestartRisks(image="one", starts_first=is_approved)
+    other = service_of("api", "db_v1", restart_risks=replace(risks, image=image))
+    state = approved(world(risks, others=[other]), restarts=is_approved)
+    assert sorted(rolled(decide(state))) == expected
 
 
 def test_the_bridge_is_never_held():
@@ -145,7 +223,7 @@ def test_a_held_suspect_keeps_the_version_from_no_other_service():
     ],
 )
 def test_a_service_without_a_task_passes_unless_its_data_has_the_value(tasks, passes):
-    assert is_held(decide(world(DATA, tasks=tasks))) != passes
+    assert is_held(decide(world(UPLOADS, tasks=tasks))) != passes
     assert is_held(decide(world(VAULT, tasks=tasks))) != passes
     assert is_held(decide(world(SET_UP, tasks=tasks)))
 
@@ -167,7 +245,7 @@ def test_a_service_that_is_down_on_the_new_version_is_rolled_back(risks):
 
 def test_a_rollback_that_keeps_the_running_task_passes():
     tasks = [("db_v1", {}), ("db_v2", {"state": "starting"})]
-    state = world(DATA, OPEN | failure(), on=["db_v2"], tasks=tasks)
+    state = world(UPLOADS, OPEN | failure(), on=["db_v2"], tasks=tasks)
     assert rolled(decide(state)) == {"srv": "db_v1"}
 
 
@@ -178,7 +256,27 @@ def test_a_database_that_has_lost_its_file_gets_the_value_that_it_had():
     assert rolled(decide(world_of(document(2), secrets, [service], []))) == {"srv": "db_v1"}
 
 
-@pytest.mark.parametrize(("risks", "passes"), [(UPLOADS, True), (DATA, False), (VAULT, False)])
+@pytest.mark.parametrize("risks", [SET_UP, NO_MOUNT, VAULT])
+def test_no_guess_holds_a_leased_login(risks):
+    secrets = [generation_secret(1, age=4100), generation_secret(2, good=False)]
+    service = service_of("srv", "db_v1", restart_risks=risks)
+    state = leased_world(secrets, [service], {"db_v1": seen(life(4100, 1900))})
+    assert rolled(plan_of(desired_of(secrets=[leased("srv")]), state)) == {"srv": "db_v2"}
+
+
+@pytest.mark.parametrize(("risks", "is_database"), [(NO_MOUNT, False), (SET_UP, True)])
+def test_with_a_leased_login_only_the_data_folder_makes_a_database(risks, is_database):
+    service = service_of("srv", "db_v1", restart_risks=risks)
+    assert (
+        seems_database(service, leased_world([generation_secret(1)], [service], {}).swarm)
+        == is_database
+    )
+
+
+@pytest.mark.parametrize(
+    ("risks", "passes"),
+    [(UPLOADS, True), (replace(NO_MOUNT, starts_first=True), True), (DATA, False)],
+)
 def test_an_expiring_credential(risks, passes):
     secrets = [generation_secret(1, age=5990), generation_secret(2, good=False)]
     service = service_of("srv", "db_v1", restart_risks=risks)
