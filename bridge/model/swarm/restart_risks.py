@@ -45,6 +45,8 @@ _NO_DATA = re.compile(
     r".*\.sock(et)?|/(dev|proc|sys)(/.*)?|(/var)?/run(/[^/]+)?|/etc/(localtime|timezone|hostname)"
     r"|/var/lib/docker(/containers|/volumes)?|/var/log|/lib/modules|/"
 )
+# The standard folders for logs and caches. A folder `logs` elsewhere may have Kafka's data.
+_NO_DATA_IN_CONTAINER = re.compile(r"/var/(log|cache)(/.*)?")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -123,6 +125,7 @@ def writable_mounts(container: Json) -> list[Json]:
         for mount in container.get("Mounts") or ()
         if not mount.get("ReadOnly") and mount.get("Type") not in ("tmpfs", "npipe")
         if not _NO_DATA.fullmatch(normpath(mount.get("Source") or ""))
+        if not _NO_DATA_IN_CONTAINER.fullmatch(normpath(mount.get("Target") or ""))
     ]
 
 

@@ -41,6 +41,8 @@ def risks_of(*name, **fields):
         (volume(), {"update": {"Order": "stop-first"}}, False),
         (volume(ReadOnly=True), {}, False),
         (volume(""), {}, False),
+        (volume(target="/var/log/nginx"), {}, False),
+        (volume(target="/var/lib/kafka/logs"), {}, True),
         (volume("data-{{.Task.ID}}"), {}, False),
         (volume("", Type="tmpfs"), {}, False),
         (volume("/var/run/docker.sock", Type="bind"), {}, False),
