@@ -10,7 +10,11 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from bridge.decide.versions.databases import database_values, databases_against_deploy_of
+from bridge.decide.versions.databases import (
+    DatabaseValue,
+    database_values,
+    databases_against_deploy_of,
+)
 from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts, withholding_cause
 from bridge.encode.yaml import dump_compose
 from bridge.errors import BridgeError, Exit
@@ -78,10 +82,7 @@ def current_names(desired: Desired, swarm: SwarmView) -> CurrentNames:
         versions = tuple(
             version for version in versions if version.identity.source == secret.source
         )
-        allowed = [version for version in versions if _may_be_deployed(version, versions, swarm)]
-        of_path = databases.get(secret.source, ())
-        accepted = [v for v in allowed if not databases_against_deploy_of(v, of_path, swarm)]
-        newest = next(iter(accepted or allowed), None)
+        newest = _version_to_deploy(versions, databases.get(secret.source, ()), swarm)
         for file, name in secret.names.items():
             if newest and file in newest.available_files:
                 current[name] = replace(
@@ -89,6 +90,14 @@ def current_names(desired: Desired, swarm: SwarmView) -> CurrentNames:
                 )
     names = (name for secret in desired.secrets for name in secret.names.values())
     return CurrentNames(current, tuple(name for name in names if name not in current))
+
+
+def _version_to_deploy(
+    versions: Sequence[SecretVersion], databases: Sequence[DatabaseValue], swarm: SwarmView
+) -> SecretVersion | None:
+    allowed = [version for version in versions if _may_be_deployed(version, versions, swarm)]
+    accepted = [v for v in allowed if not databases_against_deploy_of(v, databases, swarm)]
+    return next(iter(accepted or allowed), None)  # a guess must not leave a stack without a name
 
 
 def _may_be_deployed(

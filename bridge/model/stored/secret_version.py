@@ -6,11 +6,13 @@ quarantined, and which rollouts have started. No hash of the value is stored.
 
 import json
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Any
 from weakref import WeakValueDictionary
 
+from bridge.errors import PARSE_ERRORS
 from bridge.model.content.public_keys import KeysByFile, read_keys
 from bridge.model.stored.alias import read_former_aliases
 from bridge.model.stored.content_dates import ContentDates, FieldRecord
@@ -64,7 +66,6 @@ from bridge.model.versions.labels import (
     UNUSED,
     WARNED,
     label_names_by_service,
-    none_if_damaged,
     origin_of,
     read_labels_with_prefix,
 )
@@ -767,9 +768,11 @@ def _parse_deletion_state(label: str, *, damaged: Deletion) -> Deletion:
         return damaged
 
 
-@none_if_damaged
-def _read_databases(text: str) -> Mapping[str, tuple[str, ...]]:
-    return {name: tuple(map(str, files)) for name, files in json.loads(text).items()}
+def _read_databases(labels: Mapping[str, str]) -> Mapping[str, tuple[str, ...]]:
+    if DATABASES in labels:
+        with suppress(*PARSE_ERRORS):  # the label is then written again from the specs
+            return {name: tuple(map(str, f)) for name, f in json.loads(labels[DATABASES]).items()}
+    return _EMPTY_MAP
 
 
 def _read_label[T](labels: Mapping[str, str], name: str, read: Callable[[str], T]) -> T | None:
@@ -826,8 +829,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         keys=read_keys(labels.get(KEYS, "")),
         flaws=labels.get(FLAWS),
         is_warned_of=WARNED in labels,
-        databases=(_read_databases(labels[DATABASES]) if DATABASES in labels else None)
-        or _EMPTY_MAP,
+        databases=_read_databases(labels),
         aliased=labels.get(ALIASED, ""),
         read_from=secret,
     )

@@ -267,7 +267,7 @@ def test_the_plan_names_the_services_that_adopted_aliases_restart(is_listed):
     if not is_listed:
         (db,) = stack.desired.secrets
         stack.desired = replace(stack.desired, secrets=(replace(db, services=()),))
-    adopted = [AdoptionMatch(stack.id_of(name)) for _, name in stack.aliases]
+    adopted = [AdoptionMatch(stack.id_of(name), may_remove=True) for _, name in stack.aliases]
     Operator(stack.swarm, stack.desired, clock=stack.clock).adopt({"db": adopted}, "")
     world, now = stack.look_at_all(), stack.clock()
     plan = decide(stack.desired, world, Memory(), now)

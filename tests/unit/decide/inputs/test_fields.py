@@ -232,7 +232,7 @@ def test_a_field_replaces_a_hand_made_secret_once_that_is_adopted(monkeypatch):
     # The guard allows no adoption into `files: all`, so this is a bridge without one.
     monkeypatch.setattr("bridge.guard.rules.GuardRules.check_labels", lambda *_: None)
     shop = shop_with_hand_made("shop_api_tls")
-    match = AdoptionMatch(shop.look().secret_by_lower_name["shop_api_tls"].id)
+    match = AdoptionMatch(shop.look().secret_by_lower_name["shop_api_tls"].id, may_remove=True)
     Operator(shop.swarm, shop.desired, clock=shop.clock).adopt({"shop_api": [match]}, "")
     shop.cycles_come_to_rest()
     assert shop.mounted("web")["/etc/key"] == shop.aliases()["shop_api_tls"] == "written"

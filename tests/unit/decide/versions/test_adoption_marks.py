@@ -40,7 +40,7 @@ class MovedIn(Stack):
             self.tick()
         created = self.look_at_all().vault.result_for(KvPath("", "kv", "db")).versions[1].created
         adopted = [AdoptionMatch(self.id_of(f"db_v{number}")) for number in (1, 2, 3)]
-        adopted += [AdoptionMatch(self.id_of(name)) for name in leftovers]
+        adopted += [AdoptionMatch(self.id_of(name), may_remove=True) for name in leftovers]
         adopted.append(AdoptionMatch(self.id_of("db_v4"), 1, created))
         Operator(self.swarm, self.desired, clock=self.clock).adopt({"db": adopted}, "")
         self.cycles_come_to_rest()
