@@ -55,3 +55,18 @@ def leaves(value, path=()):
 
 if __name__ == "__main__":
     print(json.dumps(values_of(view_of(Path(sys.argv[1]))), indent=1))
+
+
+RETIRED_STATUS_FIELDS = (
+    "answers",
+    "before_since",
+    "fields",
+    "freed",
+    "replaced",
+    "tested",
+    "through",
+)
+"""Fields of a secret's status in Vault that its ``outcomes`` have replaced.
+
+The manual never showed them, and a bridge rewrites its status from the swarm when it starts.
+"""

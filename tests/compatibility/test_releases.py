@@ -14,13 +14,17 @@ import pytest
 from bridge.config import load
 from bridge.model.cycle.plan_file import PlanFile
 from tests.compatibility.commits import since
-from tests.compatibility.stored import leaves, values_of, view_of
+from tests.compatibility.stored import RETIRED_STATUS_FIELDS, leaves, values_of, view_of
 from tests.compatibility.story import json_keys
 from tests.compatibility.surface import surface
 
 RELEASES = Path(__file__).parent / "releases"
 
-WITHDRAWN = ("command policy --engine", "policy.engine")
+WITHDRAWN = (
+    "command policy --engine",
+    "policy.engine",
+    *(f"vault:secrets.{name}" for name in RETIRED_STATUS_FIELDS),
+)
 """How the recorded lines begin for which the changelog has an upgrade step."""
 
 
