@@ -10,6 +10,7 @@ from rich.terminal_theme import TerminalTheme
 from rich.text import Text
 
 from bridge.decide.preview.forecast import forecast_changes
+from bridge.decide.status.progress import LiveProgress, updated_progress
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
@@ -19,7 +20,6 @@ from bridge.model.versions.labels import GOOD, ROLL, UNUSED
 from bridge.report.status.plan import print_plan
 from bridge.report.status.table import print_status
 from bridge.report.terminal.live_lines import live_lines
-from bridge.report.terminal.progress import LiveProgress, updated_progress
 from tests.support.page_scenes import DAY, MINUTE, NOW, Scene
 
 COLUMNS = 80

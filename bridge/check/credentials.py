@@ -23,6 +23,7 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.leased import Gone
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import UNITS, duration_text
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import (
@@ -35,7 +36,6 @@ from bridge.model.versions.documents import (
 from bridge.model.versions.source import Source
 from bridge.observe.vault.read import look_up_generation
 from bridge.report.policy.kept import still_needed_rules
-from bridge.report.terminal.rows import abbreviated_list
 from bridge.servers.vault import Vault
 from bridge.servers.vault.roles import VAULT_DEFAULT_MAX_TTL
 from bridge.sources.checks import check_capabilities

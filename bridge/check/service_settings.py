@@ -32,9 +32,9 @@ from bridge.model.swarm.spec import parallelism_of
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
 from bridge.model.swarm.task_history import TaskHistory
 from bridge.model.swarm.view import SwarmView, group_by_key
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import NANO, duration_text
 from bridge.model.versions.source import InvalidatedBy
-from bridge.report.terminal.rows import abbreviated_list
 from bridge.setup.redis import REDIS_GIST, looks_like_redis, redis_warning, settings_as_in_compose
 
 Json = Mapping[str, Any]

@@ -5,7 +5,8 @@ from dataclasses import replace
 
 from bridge.model.reporting.findings import Finding, Level, lacks_rights, missing_rules_suffix
 from bridge.model.swarm.view import group_by_key
-from bridge.report.terminal.rows import abbreviated_list, counted
+from bridge.model.text.names import abbreviated_list
+from bridge.report.terminal.rows import counted
 
 NO_VAULT = "no usable answer from Vault"
 

@@ -31,12 +31,12 @@ lazy from bridge.decide.commands.pending_work import (
     still_valid_former_generations,
 )
 lazy from bridge.decide.commands.requested_version import ExpectedVersion
+lazy from bridge.decide.status.outcome.answer import current_outcome
 lazy from bridge.model.configuration.desired import Desired
 lazy from bridge.model.configuration.settings import DockerSettings
 lazy from bridge.model.cycle.plan import Plan
 lazy from bridge.model.stored.leased import UnconfirmedUser
 lazy from bridge.operate.follow import (
-    is_newest_credential_tested,
     read_users_whose_sessions_would_stay,
     wait_for_request,
 )
@@ -155,8 +155,6 @@ def _command_callback(
                     )
                     if until != WaitUntil.ENDED:  # nothing has shown what the revocation does
                         outcome.code = max(outcome.code, code)
-                    if issues and outcome.code == Exit.DONE:
-                        outcome.is_tested = is_newest_credential_tested(swarm, desired, name)
                     result = outcome
             finally:
                 _print_result(options, summary, wait, result, issues=issues)
@@ -210,12 +208,12 @@ class _Result:
 
     Attributes:
         is_in_doubt: Whether a former user may have outlived its lease.
-        is_tested: Whether anything has tested the new credential; None without a new one.
+        is_tested: Whether anything has tested the version that the services have now.
     """
 
     code: Exit
     is_in_doubt: bool = False
-    is_tested: bool | None = None
+    is_tested: bool = False
 
 
 def _print_result(
@@ -223,20 +221,20 @@ def _print_result(
 ) -> None:
     done = bool(wait) and result.code == Exit.DONE
     if options.as_json:
-        tested = {"tested": bool(result.is_tested)} if issues else {}
+        tested = {"tested": done and result.is_tested} if issues else {}
         print_json({"asked": summary, "done": done} | tested)
     elif done:
-        say(_success_message(wait, result))
+        say(_success_message(wait, result, issues=issues))
 
 
-def _success_message(wait: object, result: _Result) -> str:
+def _success_message(wait: object, result: _Result, *, issues: bool) -> str:
     if wait != WaitUntil.ENDED:
         former = ""
     elif result.is_in_doubt:
         former = "Vault has revoked the former lease, but its user may still log in."
     else:
         former = "The former credential is no longer valid."
-    if result.is_tested is False:
+    if issues and not result.is_tested:
         former = former or "No running task has the former credential."
         return f"{former} {UNTESTED}: test it now."
     return f"Done. {former}".rstrip()
@@ -262,7 +260,7 @@ def _wait_for_all_requests(
     """Follow each secret's request within one timeout; the result has the worst exit code."""
     began = time.monotonic()
     codes = []
-    is_in_doubt = False
+    is_in_doubt = is_tested = False
     if is_rollback:
         # The other half of a pair is rolled back too.
         names = dict.fromkeys((*names, *(each.secret for each in operator.expected)))
@@ -274,12 +272,16 @@ def _wait_for_all_requests(
         expected = [each for each in operator.expected if name in ("", each.secret)]
         plan = follow(name, remaining, expected=expected)
         codes.append(_report_outcome(options, plan, name, expected, is_rollback=is_rollback))
+        conditions = [condition for condition in plan.conditions if condition.name == name]
+        is_tested = any(
+            outcome.tested for outcome in filter(None, map(current_outcome, conditions))
+        )
         if until == WaitUntil.ENDED:
             codes.append(_warn_of_unrevoked_credentials(plan, name))
-            users = [u for c in plan.conditions if c.name == name for u in c.unconfirmed_users]
+            users = [user for condition in conditions for user in condition.unconfirmed_users]
             codes.append(_warn_of_users(name, users))
-            is_in_doubt = is_in_doubt or bool(users)
-    return _Result(max(codes), is_in_doubt)
+            is_in_doubt |= bool(users)
+    return _Result(max(codes), is_in_doubt, is_tested)
 
 
 def _warn_of_unrevoked_credentials(plan: Plan, name: str) -> Exit:

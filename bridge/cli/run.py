@@ -26,7 +26,7 @@ lazy from bridge.operate.daemon_client import snapshot_for_command
 lazy from bridge.publish import SinkDispatcher, notifications, web
 lazy from bridge.publish.vault_status import VaultStatusSink
 lazy from bridge.report.status.table import print_status
-lazy from bridge.report.terminal.progress import unfinished_work_message
+lazy from bridge.report.terminal.live_lines import unfinished_work_message
 lazy from bridge.servers.rechecks import PeriodicLoginChecks
 lazy from bridge.servers.vault import Vault
 

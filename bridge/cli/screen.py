@@ -8,12 +8,12 @@ from rich.text import Text
 
 from bridge.config import Configuration
 from bridge.decide.status.advice_facts import settings_already_configured
+from bridge.decide.status.progress import LiveProgress, updated_progress
 from bridge.encode.console import TextConsole
 from bridge.model.advice.step import Setting
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import CycleReport
 from bridge.report.terminal.live_lines import live_lines, name_column_width, roll_line
-from bridge.report.terminal.progress import LiveProgress, updated_progress
 from bridge.report.terminal.rows import DONE, HELD, print_wrapped
 
 REFRESHES_PER_SECOND = 2.0

@@ -39,7 +39,6 @@ from bridge.operate.daemon_client import VAULT_TIME_BUDGET, plan_from_local_snap
 from bridge.report.instance_holds import instance_holds_json
 from bridge.report.status.aliases import with_aliases
 from bridge.report.status.exits import exit_code
-from bridge.report.status.guesses import guessed_worker_warnings
 from bridge.report.status.one_secret import print_secret_details, secret_details_json
 from bridge.report.status.origin import (
     has_leases,
@@ -238,8 +237,6 @@ def _print_text(
         )
     else:
         print_status(conditions, out, now, holds=result.plan.holds, wide=wide, whole=whole)
-    for line in guessed_worker_warnings(conditions, observation.desired, observation.view):
-        print_wrapped(line, out)
     for line in request_lines(observation.requests, name, now):
         print_wrapped(line, out)
     queried = result.queried_vault or result.snapshot is not None

@@ -24,7 +24,7 @@ lazy from bridge.report.instance_holds import instance_holds_json
 lazy from bridge.report.status.exits import sync_exit_code
 lazy from bridge.report.status.origin import has_leases, print_leader
 lazy from bridge.report.status.table import print_status, status_json
-lazy from bridge.report.terminal.progress import unfinished_work_message
+lazy from bridge.report.terminal.live_lines import unfinished_work_message
 lazy from bridge.runtime.text_files import MIB, decode, read_bytes
 lazy from bridge.servers.swarm import Swarm
 lazy from bridge.servers.vault import Vault

@@ -13,6 +13,7 @@ from bridge.decide.credentials.orphaned_users import (
     may_revocation_keep_user,
     why_user_survives_revocation,
 )
+from bridge.decide.status.subjects import ActionSubject, subjects_of
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -35,7 +36,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument, Life
 from bridge.model.versions.labels import REQUESTED
-from bridge.report.log.actions import ActionSubject, event_of, subjects_of
+from bridge.report.log.actions import event_of
 
 RecordBody = dict[str, Any]
 

@@ -14,11 +14,12 @@ from bridge.encode import csv_text, markdown, markdown_code
 from bridge.evidence.chain import ChainVerdict, Record
 from bridge.evidence.histories import RecordedRotation, SecretHistory, histories_of
 from bridge.evidence.reader import RecordFilter, record_time
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import duration_text, parse_seconds_or_none, timestamp
 from bridge.model.vault.view import writer_of
 from bridge.model.versions.overlap import Overlap
 from bridge.model.versions.version_name import VersionName
-from bridge.report.terminal.rows import abbreviated_list, counted
+from bridge.report.terminal.rows import counted
 
 COLUMNS = (
     "seq",

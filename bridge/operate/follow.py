@@ -7,6 +7,8 @@ import time
 from collections.abc import Callable, Sequence
 from math import inf
 
+from tenacity import RetryCallState, retry, retry_if_exception_type, wait_fixed
+
 from bridge.decide.commands.pending_work import (
     PendingWork,
     has_credentials_of_one_user,
@@ -24,7 +26,7 @@ from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.next_cycle.cadence import SWARM_ELECTION_TIMEOUT
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.decide.versions.use import have_services_tested
+from bridge.decide.status.unchecked import with_prechecks_skipped_by_leader
 from bridge.errors import ELECTION_ERRORS, BridgeError, Exit
 from bridge.leader.lease import read_lease_holder
 from bridge.model.configuration.desired import Desired
@@ -103,7 +105,7 @@ def wait_for_request(
             expected, desired.instance, view, plan, holder
         )
         if not waiting:
-            return plan
+            return with_prechecks_skipped_by_leader(plan, holder, desired, view, now)
         waiting = wait.with_cause_of_delay(waiting, request, plan, world, holder)
         if not waiting.parts <= wait.announced:
             show_progress(f"Waiting for {waiting.text}.")
@@ -123,16 +125,6 @@ def read_users_whose_sessions_would_stay(
     """Return the present users of a secret whose open sessions a revocation would leave."""
     view, _ = _read_swarm(swarm, desired, Clock(), inf, lambda _: None)
     return users_whose_sessions_would_stay(view.versions_of(desired.instance, name))
-
-
-def is_newest_credential_tested(swarm: Swarm, desired: Desired, name: str) -> bool:
-    """Return whether a service or ``precheck`` has tested the newest credential of a secret."""
-    view, holder = _read_swarm(swarm, desired, Clock(), inf, lambda _: None)
-    has_precheck = any(secret.name == name and secret.precheck for secret in desired.secrets)
-    if has_precheck and holder and name not in holder.unchecked:
-        return True
-    newest = view.versions_of(desired.instance, name)[:1]
-    return any(have_services_tested(version, desired.verify, view) for version in newest)
 
 
 def _is_rollout_advancing(plan: Plan, name: str) -> bool:
@@ -177,18 +169,25 @@ def _read_swarm(
     Args:
         deadline: The time after which the swarm's error is raised in any case.
     """
-    deadline, notified = min(deadline, clock() + SWARM_ELECTION_TIMEOUT), False
-    while True:
-        try:
-            view = read_swarm_view(swarm, desired.instance, clock(), rollout=desired.rollout)
-            return view, read_lease_holder(swarm, desired.instance)
-        except ELECTION_ERRORS as error:
-            if clock() >= deadline:
-                raise
-            if not notified:
-                notify(f"Waiting for the swarm: {error.message}.")
-            notified = True
-            time.sleep(SWARM_POLL_INTERVAL)
+    deadline = min(deadline, clock() + SWARM_ELECTION_TIMEOUT)
+
+    def notify_once(attempt: RetryCallState) -> None:
+        error = attempt.outcome.exception() if attempt.outcome else None
+        if attempt.attempt_number == 1 and isinstance(error, BridgeError):
+            notify(f"Waiting for the swarm: {error.message}.")
+
+    @retry(
+        retry=retry_if_exception_type(ELECTION_ERRORS),
+        stop=lambda _: clock() >= deadline,
+        wait=wait_fixed(SWARM_POLL_INTERVAL),
+        before_sleep=notify_once,
+        reraise=True,
+    )
+    def read() -> tuple[SwarmView, LeaderLeaseHolder | None]:
+        view = read_swarm_view(swarm, desired.instance, clock(), rollout=desired.rollout)
+        return view, read_lease_holder(swarm, desired.instance)
+
+    return read()
 
 
 class _CommandWaitState:

@@ -11,6 +11,7 @@ import pytest
 
 from bridge.cli.wait.follow import wait_exit_code
 from bridge.errors import Exit
+from bridge.model.versions.outcome import Version
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
@@ -20,13 +21,12 @@ from bridge.report.vault_status.documents import (
     Index,
     RowPage,
     SecretStatus,
-    Version,
     parse_status_document,
 )
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus
 from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait_verdicts
 from tests.compatibility.commits import since
-from tests.compatibility.stored import leaves
+from tests.compatibility.stored import RETIRED_STATUS_FIELDS, leaves
 from tests.compatibility.story import unpacked, vault_environ
 
 RECORDS = {
@@ -83,7 +83,10 @@ def test_a_document_parses_whole(release, path):
     data = RECORDS[release]["documents"][path]
     document = parse_status_document(kind_of(path), data)
     assert document is not None
-    assert set(leaves(unpacked(data))) - set(leaves(asdict(document))) == set()
+    stored = unpacked(data)
+    if isinstance(document, SecretStatus):
+        stored = {key: stored[key] for key in stored.keys() - RETIRED_STATUS_FIELDS}
+    assert set(leaves(stored)) - set(leaves(asdict(document))) == set()
 
 
 @pytest.mark.parametrize("case", [c for c in ANSWERS if c[0] in WITH_OUTCOMES], ids=question)

@@ -32,7 +32,7 @@ def test_a_misspelt_field_a_rotation_a_leak_and_a_mistyped_path(lab):
     output = wait(lab, *UNUSED, code=3)
     assert "STRIPE_KYE was added" in output
     assert "may be revoked" not in output
-    assert (stored(lab)["former"], stored(lab)["freed"]) == ("unchanged", [])
+    assert (stored(lab)["former"], stored(lab)["outcomes"][-1]["freed"]) == ("unchanged", [])
 
     patch("STRIPE_KEY")
     output = wait(lab, *UNUSED)

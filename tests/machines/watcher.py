@@ -131,8 +131,8 @@ class Watcher:
             for version in document["unused"]:
                 yield Claim("unused", secret, version)
             # A leased secret has this word in no other form.
-            if document.get("former") == "unused" and document["replaced"]:
-                yield Claim("unused", secret, document["replaced"])
+            for number in {each["former_version"] for each in document["outcomes"]} - {None}:
+                yield Claim("unused", secret, number)
 
 
 def _task(raw: Json) -> Task:

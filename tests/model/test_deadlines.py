@@ -371,5 +371,4 @@ def test_a_former_roles_credential_is_not_complete_while_lookups_are_denied(monk
     site.seconds_pass(int(TTL) + 5)
     (version,) = site.credentials()
     assert not site.works(version)
-    assert version.id in site.plan.unconfirmed
     assert site.document().complete is None

@@ -2,8 +2,8 @@
 
 import pytest
 
+from bridge.decide.status.outcome.answer import current_outcome
 from bridge.model.reasons import Reason, State
-from bridge.report.vault_status.completion import fully_rolled_out_version
 from tests.model.models.leased_model import LeasedModel, at_rest
 
 
@@ -74,6 +74,4 @@ def test_replaced_losses_stay_in_the_status_and_keep_no_rotation_from_being_comp
     model.seconds_pass(100)
     (condition,) = (each for each in model.plan.conditions if each.name == "db")
     assert (condition.state, condition.reason) == (State.SYNCED, Reason.LEASE_UNSTABLE)
-    swarm = model.look()
-    versions = swarm.versions_of("default", "db")
-    assert fully_rolled_out_version(condition, versions, swarm, model.plan.rollouts) == versions[0]
+    assert current_outcome(condition).has_reached_all_tasks

@@ -1,19 +1,14 @@
 """Polls until the verdicts on a rotation are final."""
 
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, replace
 from math import inf
 
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
-from bridge.report.vault_status.documents import (
-    FieldChanges,
-    FreedValue,
-    SecretStatus,
-    VersionOutcome,
-)
+from bridge.model.versions.outcome import FieldChanges, FreedValue, VersionOutcome
 from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE, UNTESTED
 from bridge.report.vault_status.field_changes import (
     changes_of_write,
@@ -237,76 +232,40 @@ def warning_if_awaited_write_is_old(goal: WaitGoal, waited: float = 0.0) -> str:
     )
 
 
-@dataclass(frozen=True, slots=True)
-class _Rotation:
-    """One secret in one instance whose former value may be revoked.
-
-    Attributes:
-        fields: The replaced fields that the user asks about; empty for a credential.
-    """
-
-    instance: str
-    secret: str
-    outcome: VersionOutcome
-    status: SecretStatus
-    fields: tuple[str, ...]
-
-    @property
-    def is_requested_credential(self) -> bool:
-        """Whether its numbers count credentials, and not versions of the awaited path."""
-        return self.outcome.path != self.status.source
-
-    @property
-    def former_name(self) -> str | None:
-        """The last former value as ``v6`` or ``db_v6``; None if no number stands for it."""
-        number = self.outcome.former_version
-        if number is None:
-            return None
-        if not self.is_requested_credential:
-            return f"v{number}"
-        names = (value.docker_secret for value in self.outcome.freed if value.version == number)
-        return next(names, f"{self.secret}_v{number}")
-
-    @property
-    def freed(self) -> list[FreedValue]:
-        """All its values that may be revoked; empty if they are not known."""
-        changes = self.outcome.fields or FieldChanges()
-        values = []
-        for value in self.outcome.freed:
-            # The write's changes describe one former version. Of another they tell nothing, unless
-            # the secret is a single field.
-            is_described = (
-                len(self.outcome.freed) == 1
-                or len(changes.replaced + changes.unchanged + changes.moved) == 1
-                or (value.version is not None and value.version == self.outcome.former_version)
+def _rotations(goal: WaitGoal, verdicts: Verdicts) -> dict[tuple[str, str], VersionOutcome]:
+    """Return the outcomes that free a value which the user asks about; none unless all are done."""
+    asked = set(_changes(goal, verdicts).replaced)
+    rotations = {}
+    for key, verdict in verdicts.items():
+        outcome = verdict.outcome
+        if outcome is None or outcome.state != "done":
+            continue
+        if outcome.fields is None and not goal.fields:  # a credential that Vault has issued
+            rotations[key] = outcome
+        elif outcome.fields and (replaced := asked.intersection(outcome.fields.replaced)):
+            values = (
+                replace(v, fields=tuple(sorted(replaced & {*v.fields}))) for v in outcome.freed
             )
-            revocable = value.fields or (changes.replaced if is_described else ())
-            fields = tuple(name for name in self.fields if name in revocable)
-            # A bare "v2" would mean the awaited path's version.
-            is_ambiguous = self.is_requested_credential and value.name == f"v{value.version}"
-            name = value.docker_secret if is_ambiguous else value.name
-            if fields or not self.fields:
-                values.append(replace(value, name=name, fields=fields))
-        return values
+            rotations[key] = replace(
+                outcome,
+                fields=FieldChanges.of(replaced=replaced),
+                freed=tuple(value for value in values if value.fields),
+            )
+    return rotations if wait_exit_code(verdicts) == Exit.DONE else {}
 
 
-def _finished_rotations(goal: WaitGoal, verdicts: Verdicts) -> list[_Rotation]:
-    """Return the secrets whose former value may be revoked; none unless all secrets are done."""
-    replaced = _changes(goal, verdicts).replaced
-    rotations = []
-    for (instance, secret), verdict in verdicts.items():
-        if verdict.outcome and verdict.status and verdict.state == "done":
-            fields = tuple(name for name in _changed_fields(verdict) if name in replaced)
-            if fields or not (verdict.outcome.fields or goal.fields):
-                rotations.append(
-                    _Rotation(instance, secret, verdict.outcome, verdict.status, fields)
-                )
-    return rotations if wait_exit_code(verdicts) == Exit.DONE else []
+def _former_name(secret: str, outcome: VersionOutcome) -> str:
+    """Return the last former value as ``v6``, or as ``db_v6`` if a request has replaced it."""
+    number = outcome.former_version
+    if outcome.fields or not outcome.created:
+        return f"v{number}"
+    names = (value.docker_secret for value in outcome.freed if value.version == number)
+    return next(names, f"{secret}_v{number}")
 
 
 def result_as_json(goal: WaitGoal, verdicts: Verdicts) -> dict[str, object]:
     """Return the document that ``wait --json`` prints."""
-    rotations = _finished_rotations(goal, verdicts) if goal.until_unused else []
+    rotations = _rotations(goal, verdicts) if goal.until_unused else {}
     return {
         "path": goal.path,
         "version": goal.wanted.version,
@@ -314,7 +273,9 @@ def result_as_json(goal: WaitGoal, verdicts: Verdicts) -> dict[str, object]:
         "written": goal.wanted.created or None,
         "recent": goal.is_recent,
         "exit_code": wait_exit_code(verdicts),
-        "may_revoke": sorted({name for each in rotations if (name := each.former_name)}),
+        "may_revoke": sorted(
+            {_former_name(name, o) for (_, name), o in rotations.items() if o.former_version}
+        ),
         "tested": _is_new_value_tested(goal, verdicts),
         "fields": asdict(_changes(goal, verdicts)),
         "results": [
@@ -323,19 +284,19 @@ def result_as_json(goal: WaitGoal, verdicts: Verdicts) -> dict[str, object]:
             for (instance, secret), verdict in verdicts.items()
         ],
         "freed": [
-            {"instance": rotation.instance, "secret": rotation.secret, **asdict(value)}
-            for rotation in rotations
-            for value in rotation.freed
+            {"instance": instance, "secret": secret, **asdict(value)}
+            for (instance, secret), outcome in rotations.items()
+            for value in outcome.freed
         ],
     }
 
 
 def _is_new_value_tested(goal: WaitGoal, verdicts: Verdicts) -> bool:
     """Return whether all secrets are done, and each new value that replaces one was tested."""
-    statuses = [rotation.status for rotation in _finished_rotations(goal, verdicts)]
-    statuses = statuses or [verdict.status for verdict in verdicts.values() if verdict.status]
-    is_done = bool(statuses) and wait_exit_code(verdicts) == Exit.DONE
-    return is_done and all(status.tested for status in statuses)
+    outcomes = list(_rotations(goal, verdicts).values())
+    outcomes = outcomes or [verdict.outcome for verdict in verdicts.values() if verdict.outcome]
+    is_done = bool(outcomes) and wait_exit_code(verdicts) == Exit.DONE
+    return is_done and all(outcome.tested for outcome in outcomes)
 
 
 def _describe_write_time(goal: WaitGoal, waited: float) -> str:
@@ -349,25 +310,23 @@ def _describe_write_time(goal: WaitGoal, waited: float) -> str:
 
 def _revocation_note(goal: WaitGoal, verdicts: Verdicts, changes: FieldChanges) -> str:
     """Return the sentences that say which former values may be revoked."""
-    rotations = _finished_rotations(goal, verdicts)
+    rotations = _rotations(goal, verdicts)
     untried = _untried_former_note(goal, verdicts)
     if not rotations:
         return untried or "No former value is known to have worked, so nothing may be revoked."
     is_tested = _is_new_value_tested(goal, verdicts)
     credentials = _former_credential_names(rotations)
-    versions = _former_versions(goal, rotations)
+    versions = _former_versions(goal, rotations.values())
     if not versions:
         return _former_credentials_note(credentials, is_tested=is_tested)
 
-    values = [version.phrase(changes) for version in versions]
-    text = join_with_and([*values, *credentials])
-    if changes.not_compared and is_tested:
-        note = f"You may revoke {text}."
+    text = join_with_and([*(_phrase(version, changes) for version in versions), *credentials])
+    if not is_tested:
+        unused = "" if changes.not_compared else "No task has the former value. "
+        note = f"{unused}{UNTESTED}: test it before you revoke {text}."
     elif changes.not_compared:
-        note = f"{UNTESTED}: test it before you revoke {text}."
-    elif not is_tested:
-        note = f"No task has the former value. {UNTESTED}: test it before you revoke {text}."
-    elif len(versions) == 1 and not credentials and versions[0].has_all_replaced_values(changes):
+        note = f"You may revoke {text}."
+    elif [version.fields for version in versions] == [changes.replaced] and not credentials:
         subject = "Their values" if changes.replaced[1:] else "Its value"
         note = f"{subject} of {versions[0].name} may be revoked."
     else:
@@ -377,75 +336,52 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts, changes: FieldChanges) 
 
 def _former_credentials_note(credentials: Sequence[str], *, is_tested: bool) -> str:
     subject = "former credentials" if credentials[1:] else "former credential"
-    if credentials:
-        subject += f", {join_with_and(credentials)}"
+    subject += f", {join_with_and(credentials)}" if credentials else ""
     if is_tested:
         verb = "are" if credentials[1:] else "is"
         return f"The {subject}{',' if credentials else ''} {verb} no longer needed."
     return f"No task has the {subject}. {UNTESTED}: test it now."
 
 
-@dataclass(slots=True)
-class _FormerVersion:
-    """A version with values that may be revoked, which several secrets may have had.
+def _former_versions(goal: WaitGoal, outcomes: Iterable[VersionOutcome]) -> list[FreedValue]:
+    """Return the freed values, joined by version: several secrets may have had the same."""
+    by_version: dict[int | str, list[FreedValue]] = {}
+    for outcome in outcomes:
+        if outcome.fields:
+            name = f"the last version that worked before v{goal.wanted.version}"
+            unnamed = FreedValue(name, "", outcome.former_version, outcome.fields.replaced)
+            for value in outcome.freed or [unnamed]:
+                by_version.setdefault(value.version or value.name, []).append(value)
+    return list(map(_as_one_value, by_version.values()))
 
-    Attributes:
-        key: Its number in Vault, or the words for it if no number stands for it.
-        docker_names: Its Docker secrets whose names do not end in that number.
-    """
 
-    key: int | str
-    fields: set[str] = field(default_factory=set)
-    docker_names: set[str] = field(default_factory=set)
-
-    @property
-    def name(self) -> str:
-        if isinstance(self.key, str):
-            return self.key
-        if not self.docker_names:
-            return f"version {self.key}"
+def _as_one_value(values: Sequence[FreedValue]) -> FreedValue:
+    name, number = values[0].name, values[0].version
+    if number:
+        renamed = sorted({v.docker_secret for v in values if v.name != f"v{number}"} - {""})
         # "Was", since an alias with the new value may have taken that name.
-        return f"version {self.key} (was {join_with_and(sorted(self.docker_names))} in Docker)"
-
-    def has_all_replaced_values(self, changes: FieldChanges) -> bool:
-        return self.fields == set(changes.replaced) and not changes.not_compared
-
-    def phrase(self, changes: FieldChanges) -> str:
-        """Return the words for those of its values that may be revoked."""
-        if not self.fields.isdisjoint(changes.not_compared):
-            return f"only what you have replaced of {self.name}"
-        if not self.has_all_replaced_values(changes):
-            return f"{join_with_and(sorted(self.fields))} of {self.name}"
-        if isinstance(self.key, str) and not changes.unchanged:
-            return self.name
-        return f"the {'values' if changes.replaced[1:] else 'value'} of {self.name}"
+        was = f" (was {join_with_and(renamed)} in Docker)" if renamed else ""
+        name = f"version {number}{was}"
+    return FreedValue(name, "", number, tuple(sorted({f for v in values for f in v.fields})))
 
 
-def _former_versions(goal: WaitGoal, rotations: Sequence[_Rotation]) -> list[_FormerVersion]:
-    versions: dict[int | str, _FormerVersion] = {}
-    for rotation in (each for each in rotations if each.fields):
-        number = rotation.outcome.former_version
-        name = (
-            f"v{number}"
-            if number
-            else f"the last version that worked before v{goal.wanted.version}"
-        )
-        for value in rotation.freed or [FreedValue(name, "", number, rotation.fields)]:
-            key = value.version or value.name
-            version = versions.setdefault(key, _FormerVersion(key))
-            version.fields.update(value.fields)
-            if value.name != f"v{value.version}":
-                version.docker_names.add(value.docker_secret)
-    return list(versions.values())
+def _phrase(value: FreedValue, changes: FieldChanges) -> str:
+    """Return the words for those values of a former version that may be revoked."""
+    if set(value.fields).intersection(changes.not_compared):
+        return f"only what you have replaced of {value.name}"
+    if value.fields != changes.replaced:
+        return f"{join_with_and(value.fields)} of {value.name}"
+    if not (value.version or changes.unchanged):
+        return value.name
+    return f"the {'values' if changes.replaced[1:] else 'value'} of {value.name}"
 
 
-def _former_credential_names(rotations: Sequence[_Rotation]) -> list[str]:
+def _former_credential_names(rotations: Mapping[tuple[str, str], VersionOutcome]) -> list[str]:
     names = []
-    for rotation in (each for each in rotations if not each.fields):
+    for (instance, secret), outcome in rotations.items():
         # Each instance counts its own credentials.
-        is_shared = sum(other.secret == rotation.secret for other in rotations) > 1
-        where = f" in {rotation.instance}" if is_shared else ""
-        names += [value.name + where for value in rotation.freed]
+        where = f" in {instance}" if sum(other == secret for _, other in rotations) > 1 else ""
+        names += [value.name + where for value in outcome.freed if not outcome.fields]
     return names
 
 

@@ -22,6 +22,7 @@ from bridge.model.configuration.settings import StatusSettings
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import KvDocument
+from bridge.model.versions.outcome import Version
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
@@ -30,7 +31,6 @@ from bridge.report.vault_status.documents import (
     Index,
     SecretStatus,
     TriggerEntry,
-    Version,
     parse_status_document,
 )
 from bridge.report.vault_status.verdict import (
@@ -55,7 +55,7 @@ from bridge.sources.kv.source import KvPath
 _SEE_LIST = "check the path: `vault-bridge list` shows those that are mirrored"
 
 _NUMBERED = ("kv", "kv.lease", "")
-"""The source types whose versions Vault numbers. An older bridge reports no type."""
+"""The source types whose versions Vault numbers. A removed entry has no type."""
 
 
 class RotationStatusReader:

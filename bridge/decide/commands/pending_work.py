@@ -5,15 +5,14 @@ new credential, then for the services to get it, and perhaps for Vault to revoke
 After each read of the swarm, the functions here say which of these is left, and what delays it.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.credentials.usable import credential_kept_for_confirmation
-from bridge.decide.decision import actions_in
+from bridge.decide.status.outcome.answer import current_outcome
 from bridge.decide.status.refusals import refused_write_blocking_next_version
 from bridge.decide.versions.prune import why_still_needed
 from bridge.model.advice.spelling import RequestChannel
-from bridge.model.cycle.actions import Annotate, RollService
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase
@@ -60,29 +59,24 @@ def pending_work_of(name: str, request: OperatorRequest | None, plan: Plan) -> P
     """
     if request is not None:
         return _pending_work_from_text(f"the bridge to carry out `{request.do}`")
-    if not name:
-        is_busy = plan.moving or any(_secrets_with_planned_roll_or_quarantine(plan))
-        return _pending_work_from_text("services to finish") if is_busy else None
-
-    services = [s for c in plan.conditions if c.name == name for s in c.services]
-    rolling = [service.name for service in services if service.state == State.ROLLING]
-    if rolling:
+    conditions = [condition for condition in plan.conditions if name in ("", condition.name)]
+    services = [service for c in conditions for service in c.services] if name else []
+    if rolling := [service.name for service in services if service.state == State.ROLLING]:
         return PendingWork(f"services: {', '.join(rolling)}", frozenset(rolling))
-
     is_running = any(_may_update_change_secret_status(name, service, plan) for service in services)
-    if is_running or name in secrets_awaiting_update_or_quarantine(plan):
+    if is_running or (plan.moving and not name):
         return _pending_work_from_text("services to finish")
-    return None
+    return next(filter(None, map(_pending_work_of_outcome, conditions)), None)
 
 
-def secrets_awaiting_update_or_quarantine(plan: Plan) -> frozenset[str]:
-    """Return the names of the secrets with a planned quarantine, or a planned or queued rollout.
-
-    The status of such a secret may show only a failure, although a rollback is about to follow. A
-    command must therefore keep waiting, however long the next cycle takes.
-    """
-    queued = (hold.secret for hold in plan.holds if hold.waits and hold.service)
-    return frozenset((*_secrets_with_planned_roll_or_quarantine(plan), *queued))
+def _pending_work_of_outcome(condition: Condition) -> PendingWork | None:
+    """Return what is left although no service moves: no command succeeds before ``wait`` does."""
+    outcome = current_outcome(condition)
+    is_unconfirmed = condition.state == State.SYNCED and outcome and outcome.state == "rolling"
+    if not (is_unconfirmed or condition.delivery.has_planned_step):
+        return None
+    obstacles = "; ".join(obstacle.text for obstacle in condition.delivery.obstacles)
+    return _pending_work_from_text("services to finish").with_delay_reason(obstacles)
 
 
 def _may_update_change_secret_status(name: str, service: ServiceCondition, plan: Plan) -> bool:
@@ -146,15 +140,6 @@ def why_next_credential_waits(name: str, swarm: SwarmView, plan: Plan) -> str:
 
 def _pending_work_from_text(text: str) -> PendingWork:
     return PendingWork(text, frozenset({text}))
-
-
-def _secrets_with_planned_roll_or_quarantine(plan: Plan) -> Iterator[str]:
-    """Yield the names of the secrets for which a plan updates a service or sets a quarantine."""
-    for action in actions_in(plan.chains):
-        if isinstance(action, RollService):
-            yield from (swap.secret for swap in action.swaps)
-        elif isinstance(action, Annotate) and action.quarantine_count:
-            yield action.secret
 
 
 def pending_revocations(versions: Iterable[SecretVersion], swarm: SwarmView) -> PendingWork | None:

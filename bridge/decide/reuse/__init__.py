@@ -9,7 +9,7 @@ A group is decided again in any of these cases:
 - One of its objects has changed, or its Vault path, its lease, or its entries in the state config.
 - One of its deadlines has come.
 - It has an action to carry out, other than a version to mirror or a postponed write.
-- It has a backoff, a request, or a hold from Vault's answer.
+- It has a backoff, a request, or a hold from Vault's answer, or its tasks may be in a crash loop.
 - One of its services is being updated, has a candidate version or lacks tasks, or one of its
   generations is being replaced.
 
@@ -31,7 +31,6 @@ A few rules look beyond a group:
 - many missing paths or leases; an adoption; an update of the bridge's own service; an object that
   is not understood: Everything is decided for as long as it lasts.
 
-The view by version (``observe/swarm/cache.py``) and the status in Vault are also recomputed
-group by group. If a service changes, the status of a secret that it shares with other services is
-recomputed, but not the status of those services' other secrets.
+The view by version (``observe/swarm/cache.py``) is also recomputed group by group. A reused
+condition stays the same object, so the status in Vault rebuilds only the documents of the others.
 """

@@ -321,12 +321,10 @@ class IncrementalPlanner:
         """Return the plan of a group, completed with the cached results of all other secrets."""
         # Each reused result adds its postponed actions, and says when it next needs a cycle.
         chains = list(filterfalse(only_mirrors_kv_versions, plan.chains))
-        unconfirmed = set(plan.unconfirmed)
         moving = plan.moving
         wake_at = min([plan.wake_at or inf, *(t.wake_at for t in self._service_deadlines.values())])
         for result in reused:
             chains += result.postponed
-            unconfirmed |= result.unconfirmed
             moving = moving or result.is_rolling
             wake_at = min(wake_at, result.wake_at)
 
@@ -349,7 +347,6 @@ class IncrementalPlanner:
             conditions=tuple(conditions),
             notices=tuple(notices),
             rollouts=dict(self._rollouts),
-            unconfirmed=frozenset(unconfirmed),
             wake_at=None if wake_at == inf else wake_at,
             rolling=plan.rolling or moving,
             moving=moving,

@@ -30,7 +30,7 @@ from bridge.decide.services.progress import candidate_version_ids
 from bridge.decide.versions.content_age import max_age_deadline_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Chain, affected_names
-from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition, ServiceEvidence
 from bridge.model.cycle.plan import Plan, may_be_postponed, only_mirrors_kv_versions
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
@@ -55,7 +55,6 @@ class SecretResult:
         creations: The actions that mirror a new version. They can be reused until they are carried
             out.
         postponed: The non-urgent actions, which may wait for a later read of the whole swarm.
-        unconfirmed: Ids of the generations whose credential is not known to be valid.
         is_rolling: Whether any of its services is reported as rolling.
         wake_at: When the result may change without any event; infinity if never.
         valid_until: The time from which the secret must be decided again, even without a change.
@@ -68,7 +67,6 @@ class SecretResult:
     notices: tuple[Hold, ...] = ()
     creations: tuple[Chain, ...] = ()
     postponed: tuple[Chain, ...] = ()
-    unconfirmed: frozenset[str] = frozenset()
     is_rolling: bool = False
     wake_at: float = inf
     valid_until: float = inf
@@ -185,12 +183,14 @@ def extend_result_to_all_services(
 
 
 def _without_task_counts_and_phase(services: Iterable[ServiceCondition]) -> list[ServiceCondition]:
-    """Return services' conditions without their task counts and rollout phase, for comparing.
+    """Return services' conditions without task counts, phase and evidence, for comparing.
 
-    Those two fields also change when another secret of the service is rolled out. A difference in
+    Those fields also change when another secret of the service is rolled out. A difference in
     them does not mean that this secret's result has changed.
     """
-    return [replace(service, tasks=None, phase=None) for service in services]
+    return [
+        replace(service, tasks=None, phase=None, evidence=ServiceEvidence()) for service in services
+    ]
 
 
 def _is_secret_synced_and_idle(target: SecretTarget, result: SecretResult) -> bool:
@@ -221,9 +221,6 @@ def _split_plan_by_secret(decided: PlanWithSteps) -> defaultdict[str, SecretResu
             results[_affected_secret_name(chain)].creations += (chain,)
         elif may_be_postponed(chain):
             results[_affected_secret_name(chain)].postponed += (chain,)
-    for version in decided.context.own_versions:
-        if version.id in plan.unconfirmed:
-            results[version.secret].unconfirmed |= {version.id}
     return results
 
 
@@ -278,7 +275,8 @@ def _secrets_to_decide_every_cycle(decided: PlanWithSteps) -> Iterator[str]:
 
 
 def _secrets_with_pending_work(plan: Plan) -> Iterator[str]:
-    """Yield the names of the secrets with an action that is due, or a hold that soon ends."""
+    """Yield the names of the secrets with an action that is due, or a wait that soon ends."""
+    yield from (condition.name for condition in plan.conditions if condition.delivery.crash_loop)
     for chain in plan.chains:
         if not (only_mirrors_kv_versions(chain) or may_be_postponed(chain)):
             yield from (name for action in chain for name in affected_names(action)[0])

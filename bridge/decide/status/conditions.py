@@ -61,7 +61,7 @@ def build_condition(
 
     versions = target.all_versions if target else context.unconfigured_versions.get(name, ())
     ageless_files = target.secret.never_rotated_files if target else None
-    source = _source_of(row, versions, context)
+    source = _source_of(row, stored, context)
     running = oldest_running_version(versions, context.world)
     freed = _freed_values(target, findings, context) if target else []
     condition = Condition(

@@ -11,7 +11,7 @@ from bridge.decide.credentials.deadlines import (
 )
 from bridge.decide.credentials.generations import Generations, LeaseDecision
 from bridge.decide.credentials.stage import GenerationStage
-from bridge.decide.decision import Decision
+from bridge.decide.decision import Decision, actions_in
 from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.status.conditions import build_condition
 from bridge.decide.status.findings import (
@@ -20,6 +20,7 @@ from bridge.decide.status.findings import (
     holds_on_all_secrets,
     non_rollout_findings,
 )
+from bridge.decide.status.outcome.delivery import Decided, with_delivery
 from bridge.decide.status.refusals import (
     holds_for_stored_revocation_failures,
     refused_writes_to_store,
@@ -94,6 +95,12 @@ def assemble_plan(
         ages=ages,
     )
 
+    chains = tuple(chain for chain in wanted if not backoffs_of(chain, context))
+    decided = Decided(
+        actions=tuple(actions_in(chains)),
+        rollouts=services.rollouts,
+        unconfirmed=_generation_ids_not_known_to_work(generations),
+    )
     conditions = []
     holds = list(decision.holds)
     for row in rows:
@@ -101,13 +108,14 @@ def assemble_plan(
         further = tuple(_holds_for_pause_and_refused_write(row, findings))
         holds += further
         complete = replace(row, holds=(*row.holds, *further)) if further else row
-        conditions.append(build_condition(complete, findings, services.rollouts, context))
+        condition = build_condition(complete, findings, services.rollouts, context)
+        conditions.append(with_delivery(condition, complete, decided, context))
     holds += holds_on_all_secrets(context).values()
 
     names = frozenset(secret.name for secret in context.desired.secrets)
     moving = services.moving or _is_work_in_progress(wanted, conditions, context)
     return Plan(
-        chains=tuple(chain for chain in wanted if not backoffs_of(chain, context)),
+        chains=chains,
         holds=tuple(holds),
         conditions=tuple(conditions),
         notices=tuple(n for n in decision.notices if not _is_notice_only_for_status(n, context)),
@@ -118,10 +126,9 @@ def assemble_plan(
         refusals=refused_writes_to_store(names, wanted, context, decision.holds),
         verifications=services.verifications,
         vault_errors=with_expiry_added_to_outage_message(
-            vault_errors_to_publish(versions.unlimited, context), deadlines, context
+            vault_errors_to_publish(versions.before_backoff, context), deadlines, context
         ),
         rollouts=services.rollouts,
-        unconfirmed=_generation_ids_not_known_to_work(generations),
     )
 
 

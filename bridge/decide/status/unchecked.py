@@ -40,7 +40,9 @@ def with_reasons_for_skipped_precheck(
     """
     if not causes:
         return plan
-    conditions = (replace(c, unchecked=causes.get(c.name)) for c in plan.conditions)
+    conditions = (
+        replace(c, unchecked=causes[c.name]) if c.name in causes else c for c in plan.conditions
+    )
     return replace(plan, conditions=tuple(conditions))
 
 

@@ -43,15 +43,15 @@ class VersionDecision:
 
     Attributes:
         targets: The ``SecretTarget`` of each configured secret, in the configuration's order.
-        unlimited: The ``targets`` before any backoff. If a create action has just failed, a hold
-            replaces it in ``targets``, while this still says what Vault's answers call for.
+        before_backoff: If a create action has just failed, a hold replaces it in ``targets``,
+            while this still says what Vault's answers call for.
         frozen: Whether many secrets are missing in Vault at once. Nothing is removed or revoked
             then (I9).
         decision: The actions that create versions now, and the holds of the secrets that must wait.
     """
 
     targets: tuple[SecretTarget, ...]
-    unlimited: tuple[SecretTarget, ...]
+    before_backoff: tuple[SecretTarget, ...]
     frozen: bool
     decision: Decision
 
@@ -86,8 +86,10 @@ def choose_versions(
         targets: The ``SecretTarget`` of each secret, which already says what credential to issue.
         frozen: Whether many secrets are missing in Vault at once.
     """
-    configured = (_with_config_applied_to_create_action(target, context) for target in targets)
-    due = tuple(_with_versions_to_compare(target, context) for target in configured)
+    due = tuple(
+        _with_versions_to_compare(_with_config_applied_to_create_action(target, context), context)
+        for target in targets
+    )
     if context.swarm.unread:
         due = tuple(with_unparsed_secret_hold(target, context.swarm) for target in due)
     chosen = tuple(_with_creation_delayed_after_failure(target, context) for target in due)
@@ -105,7 +107,7 @@ def choose_versions(
         holds=(*([missing] if missing else []), *holds, *unparsed_object_holds(context.swarm)),
         wake=tuple(hold.until for hold in holds if hold.until),
     )
-    return VersionDecision(targets=chosen, unlimited=due, frozen=frozen, decision=decision)
+    return VersionDecision(targets=chosen, before_backoff=due, frozen=frozen, decision=decision)
 
 
 def _with_config_applied_to_create_action(target: SecretTarget, context: Context) -> SecretTarget:

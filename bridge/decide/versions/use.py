@@ -10,8 +10,7 @@ Labels, ``status`` and the status in Vault all use these rules, so that they agr
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from bridge.model.configuration.desired import DesiredSecret, ServiceKind
-from bridge.model.configuration.probe import Probe, probe_for
+from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.same_content import (
     FreedFields,
     replaced_fields,
@@ -101,19 +100,6 @@ def _fields_known_to_be_gone(
             if other.identity == used and other.id in swarm.used_secret_ids:
                 gone.difference_update(other.fields.dates if other.fields else tuple(gone))
     return gone
-
-
-def version_ids_with_needed_value(
-    newest: SecretVersion,
-    older: Sequence[SecretVersion],
-    swarm: SwarmView,
-    now: float,
-    *,
-    has_hand_made: bool = False,
-) -> set[str]:
-    """Return the ids of the older versions with a replaced value in use, or with none replaced."""
-    freed = freed_fields(newest, older, swarm, now, has_hand_made=has_hand_made)
-    return {v.id for v in older if v.id not in freed or freed[v.id].pending}
 
 
 def _is_version_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) -> bool:
@@ -344,49 +330,3 @@ def has_service_run_version(service: Service, version: SecretVersion, swarm: Swa
     if version.is_unproved_for_lack_of_tasks(service.id):
         return False
     return version.finished_rollout_to(service.id) or service.desired_tasks > 0
-
-
-# --- whether anything has tested a version --------------------------------------------------------
-
-
-def have_services_tested(
-    version: SecretVersion, probes: Sequence[Probe], swarm: SwarmView, replaced: Sequence[str] = ()
-) -> bool:
-    """Return whether each file in use has passed a health check, a probe or a finished run.
-
-    A server without a health check stays up on a mistyped key, and fails each request. Its rollout
-    is complete all the same, so this only limits what ``wait`` and ``rotate`` claim.
-
-    Each replaced field must be in such a file, so one that no service mounts is untested. The files
-    of a leased credential make up one login, so a test of any of them counts for all.
-
-    Args:
-        replaced: Further replaced fields, from earlier writes whose values the version repeats.
-    """
-    taken: set[str] = set()
-    tested: set[str] = set()
-    for service in swarm.services_by_secret.get(version.id, ()):
-        files = {reference.file for reference in service.references_to([version.id])}
-        taken |= files
-        if _has_service_tested(service, version, probes, swarm):
-            tested |= files
-    if version.leased is not None or not tested:
-        return bool(tested)
-    if (record := version.fields) and record.files:
-        tested_fields = {name for file in tested for name in record.files.get(file, ())}
-        if not tested_fields.issuperset((*record.replaced, *replaced)):
-            return False
-    return tested == taken
-
-
-def _has_service_tested(
-    service: Service, version: SecretVersion, probes: Sequence[Probe], swarm: SwarmView
-) -> bool:
-    # A health check that only the image defines does not show in the spec.
-    is_checked = service.probe_interval > 0 or probe_for(service.name, probes) is not None
-    if is_checked and has_service_run_version(service, version, swarm):
-        return True
-    if not service.is_job and service.configured_kind != ServiceKind.WORKER:
-        return False  # a server may exit with 0 on a mistyped password
-    tasks = swarm.tasks_by_service.get(service.id, ())
-    return any(task.exited_with_0 and version.id in task.secret_ids for task in tasks)

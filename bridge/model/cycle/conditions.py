@@ -10,6 +10,7 @@ from bridge.model.cycle.rollout import Phase
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason, ReasonFamily, State
 from bridge.model.stored.leased import UnconfirmedUser
+from bridge.model.versions.outcome import RolloutState, Version, VersionOutcome
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName, short_name
 
@@ -62,6 +63,80 @@ class Hold:
         )
 
 
+@dataclass(frozen=True, slots=True)
+class Obstacle:
+    """Something that a rotation waits for, such as a missing service or a node that is down.
+
+    Attributes:
+        holds: Whether the obstacle lasts until the swarm's operators act.
+        steps: What to do to remove the obstacle.
+    """
+
+    text: str
+    steps: Steps = ()
+    holds: bool = field(default=False, kw_only=True)
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ServiceEvidence:
+    """What one service shows about the version that all services of a secret have.
+
+    Attributes:
+        is_up: Whether all its tasks have that version, have baked on it, and are healthy.
+        files: The files of that version which it mounts.
+        has_tested: Whether its health check, ``verify`` or a finished run has tested them.
+        guess: The warning that the service is only guessed to be a worker.
+        job_note: The note that the bridge has scaled this job to 0.
+    """
+
+    is_up: bool = False
+    files: frozenset[str] = frozenset()
+    has_tested: bool = False
+    guess: Obstacle | None = None
+    job_note: Obstacle | None = None
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Delivery:
+    """How far the versions of a secret have come, apart from each service's ``ServiceEvidence``.
+
+    Attributes:
+        claimed: The outcomes if every service is up. Outputs call ``outcomes_of`` instead.
+        reason: Why the current version is held, if it is.
+        is_issuing: Whether a new credential is due, which has no number yet.
+        has_planned_step: Whether an update or a quarantine is planned or queued. The state may show
+            only a failure then, although a rollback is about to follow.
+        holds: The holds on its rollout that do not end in the ordinary course.
+        crash_loop: Why tasks must stay up longer. Only a later read of the swarm ends this doubt.
+        seen: The current version of its KV path, or of ``rotate_on``.
+        current_id: The mirrored copy of Vault's current version, or the newest generation; empty if
+            there is none.
+        files_to_test: For each replaced field, the files that have it.
+        in_tasks, in_specs, in_use: The ids of its versions that a live task has, that a service's
+            spec has, and that anything uses.
+        outside_vault: The ids of its versions whose number stands for another value in Vault, or
+            for none.
+    """
+
+    claimed: tuple[VersionOutcome, ...] = ()
+    rollout: RolloutState = "idle"
+    reason: Reason = Reason.UP_TO_DATE
+    is_issuing: bool = False
+    has_planned_step: bool = False
+    holds: tuple[Hold, ...] = ()
+    obstacles: tuple[Obstacle, ...] = ()
+    crash_loop: Obstacle | None = None
+    rotate_on: Source | None = None
+    seen: Version | None = None
+    current_id: str = ""
+    has_precheck: bool = False
+    files_to_test: tuple[frozenset[str], ...] = ()
+    in_tasks: tuple[str, ...] = ()
+    in_specs: tuple[str, ...] = ()
+    in_use: tuple[str, ...] = ()
+    outside_vault: tuple[str, ...] = ()
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceCondition:
     """The state of one service with regard to one secret.
@@ -95,6 +170,7 @@ class ServiceCondition:
     outranked: tuple[StatusFinding, ...] = ()
     hidden_failure: StatusFinding | None = None
     version_name: VersionName | None = None
+    evidence: ServiceEvidence = ServiceEvidence()
 
     @property
     def shown_version(self) -> str:
@@ -259,8 +335,8 @@ class Condition:
         overdue_at: When the content in use exceeds ``max_age``, seconds since the epoch; None
             without a ``max_age``.
         overdue: Whether ``overdue_at`` has passed.
-        freed: The mirrored versions with values that may be revoked, oldest first. Each has the
-            names of those fields, or no names if all its values are unused.
+        freed: The mirrored versions with unused values, oldest first. Each has the names of those
+            fields, or no names if all its values are unused.
         leases: Generations whose credential is still valid, oldest first.
         rotation: Name of the rotation to the newest known version, see ``rotation_name``; empty if
             no version is known.
@@ -319,6 +395,7 @@ class Condition:
     version_names: tuple[VersionName, ...] = ()
     has_files: bool = False
     hand_made: tuple[HandMadeUse, ...] = ()
+    delivery: Delivery = Delivery()
 
     def name_of(self, number: int) -> VersionName:
         """Return the display name for a version number; the newest if several versions share it."""

@@ -50,7 +50,6 @@ class Plan:
         vault_errors: Why Vault's current versions cannot be used, by secret name. The leader's
             heartbeat publishes them.
         rollouts: The status of each service that has or gets a secret, by service name.
-        unconfirmed: Ids of the generations whose credential is not known to be valid.
     """
 
     chains: tuple[Chain, ...]
@@ -65,7 +64,6 @@ class Plan:
     verifications: tuple[Verification, ...] = ()
     vault_errors: VaultErrors = field(default_factory=dict)
     rollouts: Mapping[str, RolloutStatus] = field(default_factory=dict)
-    unconfirmed: frozenset[str] = frozenset()
 
     @property
     def finished(self) -> bool:

@@ -164,7 +164,7 @@ EVENTS: Mapping[Event, EventDefinition] = {
     ),
     Event.UNUSED: EventDefinition(
         "info",
-        "no task uses this version; you can revoke the values that the newest version replaced",
+        "no task uses this version; the message says whether you can revoke its values",
         _VERSION,
     ),
     Event.ADOPTED: EventDefinition(

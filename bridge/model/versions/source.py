@@ -117,8 +117,13 @@ class Source(ABC):
         _KINDS.append(cls)
 
     def __str__(self) -> str:
-        path = f"{self.mount}/{self.vault_path}"
+        path = self.full_path
         return f"{path} (namespace {self.namespace})" if self.namespace else path
+
+    @property
+    def full_path(self) -> str:
+        """The source as ``MOUNT/PATH``, without its namespace."""
+        return f"{self.mount}/{self.vault_path}"
 
     @property
     @abstractmethod

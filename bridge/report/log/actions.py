@@ -1,8 +1,9 @@
 """Logs actions: one line for each secret that an action concerns, whatever its result."""
 
-from collections.abc import Iterable, Mapping
-from dataclasses import asdict, dataclass
+from collections.abc import Iterable
 
+from bridge.decide.status.outcome.answer import outcomes_of
+from bridge.decide.status.subjects import subjects_of, version_subject
 from bridge.model.cycle.actions import (
     Action,
     Annotate,
@@ -21,10 +22,9 @@ from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import RequestCommand
-from bridge.model.stored.secret_version import SecretVersion, by_order
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.names import rotation_name
-from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
+from bridge.report.revocation import revocation_advice
 from bridge.runtime.logs import Log
 
 _ALARMS = frozenset((Reason.LEASE_VANISHED, Reason.FORCED_BY_EXPIRY))
@@ -81,25 +81,20 @@ class ActionLog:
         """
         if not self._labelled_unused or self._view is None:
             return
-        freed = {condition.name: condition.freed for condition in conditions}
+        by_name = {condition.name: condition for condition in conditions}
         for version in tuple(self._labelled_unused.values()):
-            if self._view.pending_request(RequestCommand.ROLLBACK, version.secret):
+            condition = by_name.get(version.secret)
+            if condition and self._view.pending_request(RequestCommand.ROLLBACK, version.secret):
                 continue  # services may be about to return to it
-            message = "no service or task uses it"
-            fields = dict(freed.get(version.secret, ())).get(version.name)
-            if version.id not in self._view.version_by_id:
-                # It was pruned at once. As for `wait`, its successor shows whether it has worked.
-                successors = self._view.versions_of(self._instance, version.secret)
-                is_unused = any(entry.id == version.id for v in successors for entry in v.replaces)
-            elif fields is not None:
-                message += f": you can revoke its {', '.join(fields) or 'value'}"
-                is_unused = True
-            else:
-                continue
-            del self._labelled_unused[version.id]
-            if is_unused:
-                log = self._log.bind(**_version_subject(version, "").fields)
+            is_pruned = version.id not in self._view.version_by_id
+            fields = _unused_fields(version, condition, is_pruned=is_pruned) if condition else None
+            if condition and fields is not None:
+                advice = revocation_advice(condition, f"its {', '.join(fields) or 'value'}")
+                log = self._log.bind(**version_subject(version, "").fields)
+                message = f"no service or task uses it. {advice}"
                 log.info(Event.UNUSED, reason=str(Reason.NO_LONGER_USED), message=message)
+            if is_pruned or fields is not None:
+                del self._labelled_unused[version.id]
 
     def log_action(self, outcome: Outcome) -> None:
         """Log the outcome of an action. The bridge's own bookkeeping is logged at debug level."""
@@ -148,6 +143,16 @@ class ActionLog:
                 log.warning(Event.FAILED, wanted=action.summary, message=message)
 
 
+def _unused_fields(
+    version: SecretVersion, condition: Condition, *, is_pruned: bool
+) -> tuple[str, ...] | None:
+    """Return a version's unused fields, which are empty if all are; None if it has none."""
+    if not is_pruned:
+        return dict(condition.freed).get(version.name)
+    freed = (value for outcome in outcomes_of(condition) for value in outcome.freed)
+    return next((v.fields for v in freed if v.docker_secret == version.docker_name), None)
+
+
 def event_of(action: Action) -> Event:
     """Return the log event that reports a completed action."""
     match action:
@@ -170,118 +175,3 @@ def event_of(action: Action) -> Event:
             return Event.STRAY_REMOVED if action.stray else Event.PRUNED
         case Annotate() | NoteState():
             return action.log_event
-
-
-@dataclass(frozen=True, kw_only=True, slots=True)
-class ActionSubject:
-    """The secret, service and version that an action concerns, as one log line names them.
-
-    Attributes:
-        secret: Name in the configuration; empty if the action concerns no secret.
-        service: Name of the service; empty if the action concerns no service, or all services.
-        version: The version that is created, rolled to, kept or removed; None if there is none.
-        former: The version that the service had before this rollout; None if it had none.
-        rotation: The name by which log, metrics and evidence identify the rotation, such as
-            ``shop_db@7-k3qz``; empty if there is none. A rollback belongs to the rotation of the
-            version that the service leaves.
-        docker_secret: Name of the Docker secret of ``version``.
-    """
-
-    secret: str = ""
-    service: str = ""
-    version: int | None = None
-    former: int | None = None
-    rotation: str = ""
-    docker_secret: str = ""
-
-    @property
-    def fields(self) -> dict[str, object]:
-        """The attributes that are not empty, as the fields of a log line."""
-        return {key: value for key, value in asdict(self).items() if value not in ("", None)}
-
-
-def subjects_of(action: Action, instance: str, view: SwarmView | None) -> tuple[ActionSubject, ...]:
-    """Return the secret, service and version that an action concerns, once for each secret.
-
-    The result is never empty, so that every action gets a log line.
-
-    Args:
-        view: The swarm from which the action was planned; None if unknown.
-    """
-    versions = {} if view is None else view.version_by_id
-    match action:
-        case CreateSecret():
-            return (_subject_of_new_version(action, instance, action.identity),)
-        case MintGeneration():
-            identity = Identity(action.source, ROLE_PATH_CREATED, action.version, ROLE_PATH_CREATED)
-            return (_subject_of_new_version(action, instance, identity),)
-        case Annotate(adopted_identity=Identity() as adopted):
-            return (_subject_of_new_version(action, instance, adopted),)
-        case TendGeneration() | RemoveSecret() | Annotate():
-            return (_subject_of_action_on_version(action, view),)
-        case RollService():
-            return _subjects_of_service_update(action, versions)
-        case WakeUpdater():
-            rolled = view.versions_rolling_to(instance, action.service_id) if view else ()
-            facts = tuple(_version_subject(version, action.service_name) for version in rolled)
-            return facts or (ActionSubject(service=action.service_name),)
-        case SwitchAlias():
-            return (_version_subject(action.version, ""),)
-        case NoteState():
-            return (ActionSubject(secret=action.secret),)
-
-
-def _subject_of_new_version(
-    action: CreateSecret | MintGeneration | Annotate, instance: str, identity: Identity
-) -> ActionSubject:
-    return ActionSubject(
-        secret=action.secret,
-        version=identity.version,
-        rotation=rotation_name(instance, action.secret, identity),
-        docker_secret=action.docker_name,
-    )
-
-
-def _subject_of_action_on_version(
-    action: TendGeneration | RemoveSecret | Annotate, view: SwarmView | None
-) -> ActionSubject:
-    service_id = action.service_id if isinstance(action, Annotate) else ""
-    service = view.service_by_id.get(service_id) if view else None
-    name = service.name if service else ""
-    if view and (version := view.version_by_id.get(action.secret_id)):
-        return _version_subject(version, name)
-    return ActionSubject(secret=action.secret, service=name, docker_secret=action.docker_name)
-
-
-def _version_subject(version: SecretVersion, service: str) -> ActionSubject:
-    return ActionSubject(
-        secret=version.secret,
-        service=service,
-        version=version.identity.version,
-        rotation=version.rotation,
-        docker_secret=version.docker_name,
-    )
-
-
-def _subjects_of_service_update(
-    action: RollService, versions: Mapping[str, SecretVersion]
-) -> tuple[ActionSubject, ...]:
-    service = action.service_name
-    if not action.swaps:
-        return (ActionSubject(service=service),)  # it only sets a job's count
-    subjects = []
-    for swap in action.swaps:
-        target = versions.get(swap.to_id)
-        former = max(filter(None, map(versions.get, swap.replaces)), key=by_order, default=None)
-        rotated = former if former and action.reason == Reason.GOING_BACK else target
-        subjects.append(
-            ActionSubject(
-                secret=swap.secret,
-                service=service,
-                version=target.identity.version if target else None,
-                former=former.identity.version if former else None,
-                rotation=rotated.rotation if rotated else "",
-                docker_secret=swap.to_name,
-            )
-        )
-    return tuple(subjects)

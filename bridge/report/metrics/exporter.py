@@ -152,16 +152,15 @@ class Metrics:
         """
         if not self._rotating or report.plan is None or report.world is None:
             return
-        swarm = report.world.swarm
-        running = frozenset().union(*(t.secret_ids for t in swarm.tasks if t.running))
-        ids = {secret.name: secret.id for secret in swarm.secrets}
+        numbers = {v.docker_name: v.identity.version for v in report.world.swarm.versions}
         conditions = {condition.name: condition for condition in report.plan.conditions}
         for name, (docker_name, created) in tuple(self._rotating.items()):
             condition = conditions.get(name)
             if condition is None:
                 del self._rotating[name], self._lags[name]
                 continue
-            if ids.get(docker_name) not in running:
+            running = (s.version for s in condition.services if s.tasks and s.tasks[0])
+            if numbers.get(docker_name, -1) not in running:
                 continue
             self._record_rotation_stage(name, names.FIRST_TASK, report.at - created)
             services = condition.services

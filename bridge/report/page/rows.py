@@ -1,21 +1,21 @@
 """Builds the page's row for one secret: its state, its details, and whether it needs attention."""
 
-from collections import Counter
 from collections.abc import Container, Iterable
 from dataclasses import dataclass
 from urllib.parse import quote
 
+from bridge.decide.status.details import alias_summaries, task_counts
+from bridge.decide.status.standing import setback_of
+from bridge.decide.status.stored_notes import stored_notes_of
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.world import World
 from bridge.model.reasons import NO_ALERT_REASONS, VAULT_UNAVAILABLE, State
 from bridge.model.stored.history import without_quarantines_from_adoption
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import Service
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import Life
 from bridge.model.versions.source import InvalidatedBy, Source
-from bridge.model.versions.version_name import VersionName
 from bridge.report.next_step import next_step, next_step_for_service
 from bridge.report.page.rotations import rotations_of, timeline_of
 from bridge.report.page.view import (
@@ -24,13 +24,9 @@ from bridge.report.page.view import (
     Row,
     SecretDetails,
     ServiceDetails,
-    TaskCount,
     service_symbol,
 )
-from bridge.report.status.aliases import alias_summaries
-from bridge.report.status.one_secret import stored_notes_of
-from bridge.report.status.table import do_not_revoke_warnings
-from bridge.report.version_outcome import setback_of
+from bridge.report.revocation import revocation_lines
 
 _LOW_LEASE_SHARE = 0.2
 """Remaining share of a lease below which it is marked as low. Renewal is due long before."""
@@ -102,7 +98,7 @@ def _quarantine_note(condition: Condition, context: RowContext) -> str:
     if not (newest and setback) or condition.vault_version not in (None, newest.identity.version):
         return ""
     text = f"{newest.name.short} {setback.cause}"
-    if newest.id in swarm.secret_ids_of_live_tasks:
+    if newest.id in condition.delivery.in_tasks:
         return f"{text}, still in use"
     return f"{text}, rolled back" if setback.is_rolled_back else text
 
@@ -110,17 +106,14 @@ def _quarantine_note(condition: Condition, context: RowContext) -> str:
 def details_of(condition: Condition, context: RowContext) -> SecretDetails:
     """Return the details of one secret, which are shown when its row is opened."""
     name, versions = condition.name, context.versions_of(condition.name)
-    rotations = rotations_of(
-        versions, context.world.vault.paths, context.world.swarm.secret_ids_of_live_tasks
-    )
+    rotations = rotations_of(versions, context.world.vault.paths, condition.delivery.in_tasks)
     services = []
     for reported in _services_sorted_worst_first(condition.services):
-        service = context.world.swarm.service_by_name.get(reported.name)
         is_healthy = reported.state in {State.SYNCED, State.ROLLING}
         services.append(
             ServiceDetails(
                 condition=reported,
-                tasks=_task_counts(name, service, context) if service else (),
+                tasks=task_counts(reported.name, versions, context.world.swarm),
                 remedy="" if is_healthy else next_step_for_service(condition, reported),
             )
         )
@@ -133,7 +126,7 @@ def details_of(condition: Condition, context: RowContext) -> SecretDetails:
         marks=stored_notes_of(name, versions, context.world.swarm),
         link=vault_ui_url(context.ui_address, condition.source) if condition.source else "",
         aliases=alias_summaries(name, context.world.swarm, context.desired.instance),
-        still_needed=next(do_not_revoke_warnings([condition]), None),
+        revocation=tuple(revocation_lines([condition])),
     )
 
 
@@ -160,22 +153,6 @@ def _services_sorted_worst_first(
     services: Iterable[ServiceCondition],
 ) -> tuple[ServiceCondition, ...]:
     return tuple(sorted(services, key=lambda service: service_symbol(service).rank))
-
-
-def _task_counts(name: str, service: Service, context: RowContext) -> tuple[TaskCount, ...]:
-    """Count a service's live tasks by the version of the secret that they have, newest first."""
-    names = {version.id: version.name for version in context.versions_of(name)}
-    running: Counter[VersionName | None] = Counter()
-    others: Counter[VersionName | None] = Counter()
-    for task in context.world.swarm.tasks_by_service.get(service.id, ()):
-        if task.live and not task.is_stranded_on_lost_node:
-            task_versions = (names[id_] for id_ in task.secret_ids if id_ in names)
-            (running if task.running else others)[next(task_versions, None)] += 1
-    return tuple(
-        TaskCount(version, running[version], others[version])
-        for version in dict.fromkeys((*names.values(), None))
-        if running[version] or others[version]
-    )
 
 
 def _rollout_progress(condition: Condition) -> tuple[int, int] | None:

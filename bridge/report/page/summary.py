@@ -1,4 +1,12 @@
-"""The top of the page: the headline, banners and facts about the bridge as a whole."""
+"""The top of the status page: one headline, a banner for each general problem, and status lines.
+
+All three describe the bridge as a whole, from a ``BridgeState``. That has two ages:
+
+- ``vitals`` is about the latest cycle, which may have failed or may have been that of a standby.
+- ``last_report`` is the latest cycle in which this bridge led, and saw both the swarm and Vault's
+  state. It stays while later cycles fail, so the page can show what was last known, and say how old
+  that is.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -15,6 +23,7 @@ from bridge.model.reporting.vitals import (
     vault_problem_message,
 )
 from bridge.model.swarm.view import group_by_key
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import two_unit_duration
 from bridge.report.http.answers import BridgeState
 from bridge.report.next_step import next_step, remedy
@@ -27,36 +36,67 @@ from bridge.report.page.view import Attention, Banner, Headline, Row, Severity, 
 from bridge.report.status.messages import bad_write_title
 from bridge.report.status.origin import CREDENTIAL_WARNING_SECONDS
 from bridge.report.status.table import first_expiry_sentence
-from bridge.report.terminal.rows import abbreviated_list
+
+_ALL_WELL = "Nothing needs attention."
+_VERBS = {
+    Attention.NEEDS: ("needs attention", "need attention"),
+    Attention.MOVES: ("is rolling", "are rolling"),
+    Attention.WAITS: ("is waiting", "are waiting"),
+    Attention.CURRENT: ("is current", "are current"),
+}
+"""For each section of the page, the words that count one secret in it, and several."""
+
+_SEVERITY_BY_SECTION = {
+    Attention.NEEDS: Severity.BAD,
+    Attention.MOVES: Severity.MOVES,
+    Attention.WAITS: Severity.WAITS,
+}
+"""The first of these sections that has a secret gives the headline its severity."""
+
+_MAX_DEADLINE_BANNERS = 10
+_HAS_OWN_BANNER = VAULT_UNAVAILABLE | {Reason.PAUSED}
 
 
 def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
     """Return the status page's headline, which names the most urgent problem if there is one."""
-    if problem := health_problem(bridge_state.vitals, bridge_state.age):
-        cause = problem.cause
-        text = f"{cause[:1].upper()}{cause[1:]}. Restart it. Services keep what they have."
-        return Headline(Severity.BAD, f"This bridge is {problem.state}.", text)
-    if outage := bridge_state.vitals.outage:
+    vitals, last_report = bridge_state.vitals, bridge_state.last_report
+    has_cycle_failed = bool(vitals.trouble)
+
+    # The bridge itself cannot work, or leaves the work to another.
+    if problem := health_problem(vitals, bridge_state.age):
+        detail = f"{_capitalized(problem.cause)}. Restart it. Services keep what they have."
+        return Headline(Severity.BAD, f"This bridge is {problem.state}.", detail)
+    if vitals.outage:
         text = "The swarm cannot be used. No credential can be replaced."
-        return Headline(Severity.BAD, text, describe_outage(outage))
-    if bridge_state.vitals.leader:
-        text = f"This bridge stands by; the one on {bridge_state.vitals.leader} leads."
+        return Headline(Severity.BAD, text, describe_outage(vitals.outage))
+    if vitals.leader:
+        text = f"This bridge stands by; the one on {vitals.leader} leads."
         return Headline(Severity.WAITS, text, "What it sees and does is on its own page.")
-    if bridge_state.last_report is None and bridge_state.vitals.trouble:
+
+    # It knows nothing about the secrets yet.
+    if last_report is None and has_cycle_failed:
         return Headline(
             Severity.BAD, "The swarm cannot be seen yet.", "Services keep what they have."
         )
-    if bridge_state.last_report is None:
+    if last_report is None:
         return Headline(Severity.MOVES, "The bridge starts.", "It is reading Vault and the swarm.")
-    last = _secrets_headline(bridge_state.last_report, rows)
-    if bridge_state.vitals.trouble:
-        age = ago(bridge_state.now - bridge_state.last_report.at)
-        detail = "" if last.detail in ("", _ALL_WELL) else f" {last.detail}"
-        return Headline(Severity.BAD, f"Not known now. {last.text}", f"That was {age}.{detail}")
-    return last
+
+    # What it knows is outdated if the latest cycle has failed, and must not read as good news.
+    last_known = _secrets_headline(last_report, rows)
+    if has_cycle_failed:
+        age = ago(bridge_state.now - last_report.at)
+        detail = "" if last_known.detail in ("", _ALL_WELL) else f" {last_known.detail}"
+        return Headline(
+            Severity.BAD, f"Not known now. {last_known.text}", f"That was {age}.{detail}"
+        )
+    return last_known
 
 
-def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headline:
+def _capitalized(text: str) -> str:
+    return text[:1].upper() + text[1:]  # `str.capitalize` would lower the names in it
+
+
+def _secrets_headline(last_report: CycleReport, rows: Sequence[Row]) -> Headline:
     """Return the headline that counts the secrets, such as "3 of 5 secrets are current".
 
     Each secret is counted under the section of the page that shows it, so that the figures match
@@ -64,7 +104,7 @@ def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headli
     counts follow below it.
     """
     counts = Counter(row.standing for row in rows)
-    world = leader_report.world
+    world = last_report.world
     if world and is_first_read_pending(world.vault):
         text = "The first look at Vault is under way."
         return Headline(Severity.MOVES, text, _counts_sentence(counts))
@@ -74,7 +114,9 @@ def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headli
     if not rows:
         text = "Name one below `secrets`, and let the bridge read its configuration again."
         return Headline(Severity.WAITS, "No secret is configured.", text)
-    tone = next((_TONES[standing] for standing in _TONES if counts[standing]), Severity.GOOD)
+    tone = next(
+        (tone for section, tone in _SEVERITY_BY_SECTION.items() if counts[section]), Severity.GOOD
+    )
     current = counts.pop(Attention.CURRENT, 0)
     if len(rows) == 1:
         singular, _ = _VERBS[rows[0].standing]
@@ -84,20 +126,6 @@ def _secrets_headline(leader_report: CycleReport, rows: Sequence[Row]) -> Headli
         return Headline(tone, f"All {total} are current.", _ALL_WELL)
     verb = "is" if current == 1 else "are"
     return Headline(tone, f"{current:,} of {total} {verb} current.", _counts_sentence(counts))
-
-
-_ALL_WELL = "Nothing needs attention."
-_VERBS = {
-    Attention.NEEDS: ("needs attention", "need attention"),
-    Attention.MOVES: ("is rolling", "are rolling"),
-    Attention.WAITS: ("is waiting", "are waiting"),
-    Attention.CURRENT: ("is current", "are current"),
-}
-_TONES = {
-    Attention.NEEDS: Severity.BAD,
-    Attention.MOVES: Severity.MOVES,
-    Attention.WAITS: Severity.WAITS,
-}
 
 
 def _counts_sentence(counts: Counter[Attention]) -> str:
@@ -111,63 +139,56 @@ def _counts_sentence(counts: Counter[Attention]) -> str:
 
 def banners(bridge_state: BridgeState) -> Iterator[Banner]:
     """Yield a banner, with its remedy, for each problem that concerns all secrets."""
-    leader_report = bridge_state.last_report
-    now = bridge_state.now
-    if bridge_state.vitals.trouble:
-        age_note = (
-            f" What is shown is {two_unit_duration(bridge_state.now - leader_report.at)} old."
-            if leader_report
+    last_report, now = bridge_state.last_report, bridge_state.now
+    if cycle_error := bridge_state.vitals.trouble:
+        age = (
+            f" What is shown is {two_unit_duration(now - last_report.at)} old."
+            if last_report
             else ""
         )
-        message = bridge_state.vitals.trouble
-        text = (
-            f"{message[:1].upper()}{message[1:]}.{age_note} It is tried again; services keep what"
-            " they have."
-        )
+        text = f"{_capitalized(cycle_error)}.{age} It is tried again; services keep what they have."
         yield Banner(Severity.BAD, "The last cycle failed", text)
-    if outage := bridge_state.vitals.outage:
-        for at, name in sorted((at, name) for name, at in outage.deadlines.items())[
-            :_MOST_DEADLINES
-        ]:
+    # Without the swarm no credential can be replaced, so each one's expiry is a deadline.
+    if swarm_outage := bridge_state.vitals.outage:
+        deadlines = sorted((at, name) for name, at in swarm_outage.deadlines.items())
+        for at, name in deadlines[:_MAX_DEADLINE_BANNERS]:
             when = f"ends {relative_time(at - now)}" if at > now else f"ended {ago(now - at)}"
             text = (
                 f"Its services are locked out from {exact_time(at)}, unless another bridge leads."
             )
             yield Banner(Severity.BAD, f"The credential of {name} {when}", text)
-    if bridge_state.refused:
-        text = f"The former one stays in force. {'; '.join(bridge_state.refused)}"
+    if reload_errors := bridge_state.refused:
+        text = f"The former one stays in force. {'; '.join(reload_errors)}"
         yield Banner(Severity.BAD, "The new configuration is invalid", text)
-    if leader_report is None or leader_report.world is None or leader_report.plan is None:
+    if last_report is None or last_report.world is None or last_report.plan is None:
         return
-    first_expiry = first_expiry_sentence(leader_report.plan.conditions, now)
-    yield from _outage_and_hold_banners(leader_report.world, leader_report.plan, first_expiry)
+    first_expiry = first_expiry_sentence(last_report.plan.conditions, now)
+    yield from _vault_outage_and_hold_banners(last_report.world, last_report.plan, first_expiry)
 
     # Nothing renews the bridge's own credential for Vault.
-    expires = leader_report.login_expires_at
+    expires = last_report.login_expires_at
     if expires is not None and expires - now < CREDENTIAL_WARNING_SECONDS:
         title = f"The bridge's own credential expires {relative_time(expires - now)}"
         text = f"Its login for Vault expires at {exact_time(expires)}."
         yield Banner(Severity.BAD, title, text, remedy(Reason.LOGIN_REFUSED, "", kind=""))
 
 
-_MOST_DEADLINES = 10
-
-
 def bad_write_banner(secrets: Sequence[Condition]) -> Banner:
-    """Return the one finding for all secrets that a bad write affects."""
+    """Return one banner for the secrets that all fail on, or refuse, the same write to Vault."""
     names_by_message = group_by_key((secret.message, secret.name) for secret in secrets)
     causes = [f"{abbreviated_list(names)}: {text}" for text, names in names_by_message.items()]
     advice = next_step(secrets[0], name="NAME")
     return Banner(Severity.BAD, bad_write_title(secrets), abbreviated_list(causes, "\n"), advice)
 
 
-def _outage_and_hold_banners(world: World, plan: Plan, first_expiry: str) -> Iterator[Banner]:
+def _vault_outage_and_hold_banners(world: World, plan: Plan, first_expiry: str) -> Iterator[Banner]:
     if outage := vault_outage(world.vault):
         refused = world.vault.login_refused
         reason = Reason.LOGIN_REFUSED if refused else Reason.VAULT_UNREACHABLE
         title = "Vault refuses the login" if refused else "Vault gives no usable answer"
         text = f"{outage.message}. {first_expiry}" if first_expiry else outage.message
         yield Banner(Severity.BAD, title, text, remedy(reason, "", kind=""))
+    # A pause or a hold without a secret's name concerns all secrets.
     if pause := world.swarm.pauses.get(""):
         text = f"All rolls are {pause.text}"
         yield Banner(Severity.WAITS, "Paused by an operator", text, "`vault-bridge resume`")
@@ -178,20 +199,17 @@ def _outage_and_hold_banners(world: World, plan: Plan, first_expiry: str) -> Ite
             yield Banner(tone, hold.reason, hold.message, advice)
 
 
-_HAS_OWN_BANNER = VAULT_UNAVAILABLE | {Reason.PAUSED}
-
-
 def bridge_status_lines(bridge_state: BridgeState) -> Iterator[StatusLine]:
     """Yield the page's status lines: the bridge's role, and when it read Vault and the swarm."""
-    role, leader_report = bridge_state.role, bridge_state.last_report
-    holder = leader_report.holder if leader_report and role == "leads" else None
+    role, last_report = bridge_state.role, bridge_state.last_report
+    holder = last_report.holder if last_report and role == "leads" else None
     yield StatusLine("Bridge", f"{role} on {holder.host}" if holder else role)
-    if leader_report is None or leader_report.world is None:
+    if last_report is None or last_report.world is None:
         return
-    view = leader_report.world.vault
+    view = last_report.world.vault
     if is_first_read_pending(view):
         yield StatusLine("Vault", "is asked for the first time")
     else:
         vault = "cannot be used, asked" if vault_problem_message(view) else "answers"
         yield StatusLine("Vault", vault, view.as_of)
-    yield StatusLine("Swarm", "seen", leader_report.world.swarm.as_of)
+    yield StatusLine("Swarm", "seen", last_report.world.swarm.as_of)

@@ -7,14 +7,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
+from bridge.decide.status.details import AliasSummary, TaskCount
+from bridge.decide.status.stored_notes import StoredNote
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import TimeSpan
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.version_name import VersionName
-from bridge.report.status.aliases import AliasSummary
-from bridge.report.status.one_secret import StoredNote
 
 
 class Attention(StrEnum):
@@ -74,21 +74,6 @@ class LifetimeBar:
 
     left: float | None
     low: bool
-
-
-@dataclass(frozen=True, slots=True)
-class TaskCount:
-    """The number of a service's live tasks that have one particular version of a secret.
-
-    Attributes:
-        version: None for tasks without a version of the secret.
-        running: How many of them run.
-        others: How many are starting or stopping.
-    """
-
-    version: VersionName | None
-    running: int
-    others: int
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -187,8 +172,7 @@ class SecretDetails:
     Attributes:
         leased: Whether its versions are credentials that expire.
         link: Its page in Vault's own user interface; empty if that is not configured.
-        still_needed: The warning that a former value must not be revoked yet; None if there is no
-            such value.
+        revocation: The lines on which former values may be revoked, and which may not.
     """
 
     remedy: str
@@ -199,7 +183,7 @@ class SecretDetails:
     marks: tuple[StoredNote, ...]
     link: str
     aliases: tuple[AliasSummary, ...] = ()
-    still_needed: str | None = None
+    revocation: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -10,6 +10,7 @@ from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.reasons import Owner, Reason, State
 from bridge.model.swarm.view import group_by_key
+from bridge.model.text.names import abbreviated_list
 from bridge.model.vault.view import NOT_QUERIED
 from bridge.report.instance_holds import (
     condition_from_instance_hold,
@@ -20,7 +21,6 @@ from bridge.report.next_step import (
     step_sentences,
     with_credential_expiry_sentence,
 )
-from bridge.report.terminal.rows import abbreviated_list
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,10 +1,6 @@
-"""Prints one secret in full: its versions, services, aliases, rollouts and stored notes.
+"""Prints one secret in full: its versions, services, aliases, rollouts and stored notes."""
 
-The notes are its pauses, approvals and quarantines. The status page shows them too, as "Marks".
-"""
-
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence
 from itertools import chain
 from typing import Any
 
@@ -12,30 +8,29 @@ from rich.console import Console
 from rich.table import Column, Table
 from rich.text import Text
 
+from bridge.decide.status.details import (
+    alias_summaries,
+    rollout_history_lines,
+    services_using_version,
+    services_with_version,
+    swarm_message_lines,
+)
+from bridge.decide.status.standing import SET_ASIDE_IN_PART, setback_of, standing_of
+from bridge.decide.status.stored_notes import stored_notes_of
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Condition, Hold
-from bridge.model.reasons import Reason
 from bridge.model.stored.history import (
-    RolloutAttempt,
-    VersionHistory,
     without_quarantines_from_adoption,
 )
-from bridge.model.stored.requests import RequestCommand, pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, group_by_key
-from bridge.model.text.times import (
-    parse_seconds,
-    parse_seconds_or_none,
-    rounded_duration_text,
-    timestamp,
-)
+from bridge.model.text.names import abbreviated_list
 from bridge.model.vault.view import NOT_QUERIED
 from bridge.report.next_step import unconfirmed_users_lines
-from bridge.report.status.aliases import alias_summaries
+from bridge.report.revocation import revocation_lines
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import (
     age_text,
-    do_not_revoke_warnings,
     lease_lines,
     reason_text,
     state_cell,
@@ -44,12 +39,10 @@ from bridge.report.status.table import (
 )
 from bridge.report.terminal.rows import (
     STYLE_BY_STATE,
-    abbreviated_list,
     new_table,
     print_table,
     print_wrapped,
 )
-from bridge.report.version_outcome import SET_ASIDE_IN_PART, setback_of, standing_of
 
 _MAPPING_ORIGINS = {
     AskedBy.FILE: "the configuration",
@@ -99,7 +92,7 @@ def print_secret_details(
         *details,
         *unconfirmed_users_lines(condition.name, condition.unconfirmed_users),
         *unchecked_credential_lines([condition]),
-        *do_not_revoke_warnings([condition]),
+        *revocation_lines([condition]),
     ):
         print_wrapped(line, console)
     print_wrapped("", console)
@@ -110,10 +103,10 @@ def print_secret_details(
     parts = {
         "Also found": _outranked_finding_lines(condition, "\n".join(details)),
         "Aliases": list(map(str, alias_summaries(condition.name, swarm, instance))),
-        "Rolls": _rollout_history_lines(versions, swarm),
+        "Rolls": rollout_history_lines(versions, swarm),
         "Marks": list(map(str, stored_notes_of(condition.name, versions, swarm))),
         "Credentials": lease_lines(condition, now, limits=True),
-        "Reported by Swarm": _swarm_message_lines(condition, swarm),
+        "Reported by Swarm": swarm_message_lines(condition, swarm),
     }
     for title, lines in parts.items():
         if lines:
@@ -138,22 +131,6 @@ def _outranked_finding_lines(condition: Condition, printed: str) -> list[str]:
     return lines
 
 
-def _swarm_message_lines(condition: Condition, swarm: SwarmView) -> list[str]:
-    """Return Swarm's update message and last task error of each service that is not up to date."""
-    lines = []
-    for reported in condition.services:
-        service = swarm.service_by_name.get(reported.name)
-        if service is None or reported.reason == Reason.UP_TO_DATE:
-            continue
-        if service.update_message:
-            lines.append(f"{service.name}: {service.update_message}")
-        failed = [task for task in swarm.tasks_by_service.get(service.id, ()) if task.error]
-        if failed:
-            latest = max(failed, key=lambda task: task.state_at)
-            lines.append(f"{service.name}, task {latest.id[:12]}: {latest.error}")
-    return lines
-
-
 def _version_table(
     versions: Sequence[SecretVersion], condition: Condition, swarm: SwarmView, now: float
 ) -> Table:
@@ -172,21 +149,9 @@ def _version_table(
             else identity.created.partition(".")[0].removesuffix("Z") + "Z",
             f"{age_text(version.created, now)} ago",
             _standing_in_plain_words(version, condition, swarm),
-            ", ".join(_services_using_version(version, swarm)) or "-",
+            ", ".join(services_using_version(version, swarm)) or "-",
         )
     return table
-
-
-def _services_using_version(version: SecretVersion, swarm: SwarmView) -> list[str]:
-    """Return the names of the services that use a version.
-
-    A service that is on another version, but has kept one of this version's files, is marked
-    "(kept)".
-    """
-    names = {service.name for service in swarm.services_by_secret.get(version.id, ())}
-    ids = {file.id for file in version.files.values()}
-    kept = {s.name for s in swarm.services if any(ref.docker_id in ids for ref in s.references)}
-    return [*sorted(names), *(f"{name} (kept)" for name in sorted(kept - names))]
 
 
 def _standing_in_plain_words(version: SecretVersion, condition: Condition, swarm: SwarmView) -> str:
@@ -219,29 +184,6 @@ def _service_table(condition: Condition, now: float) -> Table:
     return table
 
 
-def _rollout_history_lines(versions: Sequence[SecretVersion], swarm: SwarmView) -> list[str]:
-    """Return a line for each recorded rollout of a version to a service, the newest first."""
-    rolls = (
-        (
-            attempt.failed or attempt.started,
-            f"{m.name.short} on {service.name}: {_rollout_result_text(attempt)}",
-        )
-        for m in versions
-        for service_id, attempt in VersionHistory(m).attempts.items()
-        if (service := swarm.service_by_id.get(service_id))
-    )
-    return [line for _, line in sorted(rolls, reverse=True)]
-
-
-def _rollout_result_text(attempt: RolloutAttempt) -> str:
-    if attempt.failed:
-        return f"failed {attempt.failed}"
-    if attempt.skipped:
-        return f"skipped {attempt.done}, since its files are unchanged"
-    took = rounded_duration_text(parse_seconds(attempt.done) - parse_seconds(attempt.started))
-    return f"begun {attempt.started}, " + (f"took {took}" if attempt.done else "not finished")
-
-
 def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -> dict[str, Any]:
     """Return the keys that ``status NAME --json`` adds for a single secret.
 
@@ -260,98 +202,10 @@ def secret_details_json(condition: Condition, swarm: SwarmView, instance: str) -
                 "unchanged": version.content_dates.unchanged,
                 "standing": standing_of(version, condition),
                 "good": version.confirmed or None,
-                "services": sorted(
-                    service.name for service in swarm.services_by_secret.get(version.id, ())
-                ),
+                "services": services_with_version(version, swarm),
             }
             for version in versions
         ],
         "marks": [str(mark) for mark in stored_notes_of(condition.name, versions, swarm)],
         "next_deploy_restarts": sorted({name for alias in aliases for name in alias.restarts}),
     }
-
-
-@dataclass(frozen=True, slots=True)
-class StoredNote:
-    """A fact that the swarm stores about a secret, such as a pause, approval or quarantine.
-
-    Attributes:
-        at: When it was stored, seconds since the epoch; None if unknown.
-    """
-
-    what: str
-    at: float | None
-    why: str
-
-    def __str__(self) -> str:
-        when = f" ({timestamp(self.at)})" if self.at is not None else ""
-        return f"{self.what}{when}" + (f": {self.why}" if self.why else "")
-
-
-def stored_notes_of(
-    name: str, versions: Iterable[SecretVersion], swarm: SwarmView
-) -> tuple[StoredNote, ...]:
-    """Return a secret's pauses, requests, approvals, refusals and quarantines, for display.
-
-    The notes about the whole secret come first, and then those about each version.
-    """
-    return (*_notes_on_whole_secret(name, swarm), *_notes_on_versions(versions, swarm))
-
-
-def _notes_on_whole_secret(name: str, swarm: SwarmView) -> Iterator[StoredNote]:
-    if pause := pause_of(swarm.pauses, name):
-        scope = "all secrets" if "" in swarm.pauses else "this secret"
-        yield StoredNote(
-            f"{_operator(pause.by)}: pause of {scope}",
-            parse_seconds_or_none(pause.at),
-            pause.why,
-        )
-    if verdict := swarm.verdicts.get(name):
-        text = f"v{verdict.identity.version} is refused ({verdict.reason})"
-        yield StoredNote(text, None, verdict.message)
-    if request := swarm.operator_requests.get(name):
-        for command in (request, *request.then):
-            yield StoredNote(
-                f"{_operator(command.by)}: {command.text}",
-                parse_seconds_or_none(command.at),
-                command.why,
-            )
-        if request.refused:
-            yield StoredNote(f"Refused: {request.do}", None, request.refused)
-    if approval := swarm.approvals.get(name):
-        text = f"{_operator(approval.by)}: approve v{approval.version}"
-        if approval.outside_windows:
-            text += " outside windows"
-        yield StoredNote(text, parse_seconds_or_none(approval.at), approval.why)
-    if fields := swarm.fields.get(name):
-        yield StoredNote(
-            f"{_operator(fields.by)}: apply file fields",
-            parse_seconds_or_none(fields.at),
-            fields.refused,
-        )
-    if refusal := swarm.refusals.get(name):
-        text = f"Refused by a server: {refusal.reason}"
-        yield StoredNote(text, parse_seconds_or_none(refusal.at), refusal.message)
-
-
-def _notes_on_versions(versions: Iterable[SecretVersion], swarm: SwarmView) -> Iterator[StoredNote]:
-    for version in without_quarantines_from_adoption(tuple(versions)):
-        label = str(version.name)
-        if (request := version.operator_request) and not version.is_quarantined_for_all:
-            text = f"{_operator(request.by)}: `{request.do}` chose {label} for the services"
-            if request.do in (RequestCommand.ROTATE, RequestCommand.RESYNC):
-                text = f"{_operator(request.by)}: `{request.do}` created {label}"
-            yield StoredNote(text, parse_seconds_or_none(request.at), request.why)
-        if version.deletion:
-            yield StoredNote(f"{label} is {version.deletion} in Vault", None, "")
-        for mark in VersionHistory(version).quarantines_and_blocks():
-            service = swarm.service_by_id.get(mark.service_id)
-            name = service.name if service else mark.service_id
-            if mark.service_id in swarm.removed_service_ids(version):
-                name = "a removed service"
-            subject = f"{label} on {name}" if name else label
-            yield StoredNote(f"{subject} {mark.what}", parse_seconds_or_none(mark.at), mark.why)
-
-
-def _operator(name: str) -> str:
-    return f"Operator {name}" if name else "Operator"

@@ -16,6 +16,7 @@ from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import two_unit_duration
 from bridge.report.next_step import next_step, next_step_for_service, remedy
 from bridge.report.terminal.rows import (
@@ -24,7 +25,6 @@ from bridge.report.terminal.rows import (
     HELD,
     ROLLING,
     TerminalRow,
-    abbreviated_list,
     counted,
     print_rows,
     print_wrapped,

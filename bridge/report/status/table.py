@@ -1,7 +1,6 @@
 """Writes the state of all secrets and services, as a table for people and as JSON for programs."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import dropwhile
 from typing import Any
 
 from rich.console import Console
@@ -9,10 +8,12 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from bridge.decide.status.advice import advice_for_unchecked_credential
+from bridge.decide.status.outcome.answer import current_outcome
 from bridge.model.advice.sentences import format_steps
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
 from bridge.model.swarm.view import group_by_key
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import rounded_duration_text, timestamp, timestamp_or_none
 from bridge.model.versions.source import HAND_MADE_VERSION, InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
@@ -20,6 +21,7 @@ from bridge.report.next_step import (
     next_step,
     without_lease_ids,
 )
+from bridge.report.revocation import revocation_lines
 from bridge.report.status.messages import (
     overview_lines,
 )
@@ -27,7 +29,6 @@ from bridge.report.terminal.rows import (
     FAILED,
     HELD,
     STYLE_BY_STATE,
-    abbreviated_list,
     new_table,
     print_table,
     print_wrapped,
@@ -50,6 +51,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "running_name": _docker_name(condition.running_name),
                 "unused_names": [name.short for name, fields in condition.freed if not fields],
                 "unused_fields": {name.short: list(fs) for name, fs in condition.unused_fields},
+                "tested": _tested_json(condition),
                 "created": timestamp_or_none(condition.created),
                 "failing": list(condition.failing_services),
                 "cause": condition.root_reason,
@@ -85,6 +87,11 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
             for condition in conditions
         ]
     }
+
+
+def _tested_json(condition: Condition) -> bool | None:
+    outcome = current_outcome(condition)
+    return outcome.tested if outcome and outcome.is_finished else None
 
 
 def _docker_name(name: VersionName | None) -> str | None:
@@ -165,8 +172,8 @@ def print_status(
         if condition.state != State.ROLLING:  # a rotation has its one line already
             lines += lease_lines(condition, now)
     lines += unchecked_credential_lines(conditions)
-    lines += do_not_revoke_warnings(conditions)
-    lines += _overdue_and_unused_lines(conditions)
+    lines += _overdue_lines(conditions)
+    lines += revocation_lines(conditions)
     for line in ["", *lines] if lines and shown else lines:
         print_wrapped(line, console)
 
@@ -184,57 +191,10 @@ def unchecked_credential_lines(conditions: Iterable[Condition]) -> Iterator[str]
             yield f"  To do: {format_steps(steps, 'NAME' if alike[1:] else idle[0].name)}"
 
 
-def _overdue_and_unused_lines(conditions: Sequence[Condition]) -> Iterator[str]:
-    """Yield a line that lists the overdue secrets, and a line that lists the unused versions.
-
-    A secret whose reason is ``Overdue`` already has its own message, and is not listed again.
-    """
-    overdue = [c.name for c in conditions if c.overdue and c.reason != Reason.OVERDUE]
-    if overdue:
+def _overdue_lines(conditions: Sequence[Condition]) -> Iterator[str]:
+    """Yield a line that lists the overdue secrets, except those that have a message on that."""
+    if overdue := [c.name for c in conditions if c.overdue and c.reason != Reason.OVERDUE]:
         yield f"Overdue for rotation as well: {', '.join(overdue)}"
-    unused = [
-        ", ".join(_full_version_name(c, name) for name, fields in c.freed if not fields)
-        for c in conditions
-        if c.unused
-    ]
-    unused += [
-        f"{' and '.join(fields)} of {_full_version_name(c, name)}"
-        for c in conditions
-        for name, fields in c.unused_fields
-    ]
-    if unused:
-        names = abbreviated_list(unused, rest=" (`status --json` lists all as `unused`)")
-        yield f"Unused: {names}. You can revoke these values."
-
-
-def do_not_revoke_warnings(conditions: Iterable[Condition]) -> Iterator[str]:
-    """Yield a warning against revoking the former values of rotations that are not finished."""
-    if names := [
-        _full_version_name(c, name) for c in conditions for name in _former_versions_still_needed(c)
-    ]:
-        pronoun = "them" if names[1:] else "it"
-        yield f"Do not revoke {abbreviated_list(names)} yet. Services may still need {pronoun}."
-
-
-def _former_versions_still_needed(condition: Condition) -> list[VersionName]:
-    if condition.state == State.SYNCED or not condition.services:
-        return []
-    if condition.leases or condition.has_lost_credential:
-        return []  # the bridge revokes these itself
-    newest = condition.vault_version or max(condition.versions, default=None)
-    kept = condition.version_names or map(VersionName, condition.versions)
-    former = [name for name in kept if name.number not in (newest, *condition.unused)]
-    in_use = {condition.running_version, *(service.version for service in condition.services)}
-    # Once all services have the newest version, any former one may be their rollback target.
-    return list(dropwhile(lambda name: name.number not in in_use, former)) or former
-
-
-def _full_version_name(condition: Condition, name: VersionName) -> str:
-    if name.docker_name:
-        return str(name)
-    if condition.has_files:  # no Docker secret is called like the whole version
-        return f"version {name.number} of {condition.name}"
-    return f"{condition.name}_{name.short}"
 
 
 def _is_up_to_date(condition: Condition) -> bool:

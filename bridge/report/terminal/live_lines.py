@@ -3,9 +3,10 @@
 from rich.cells import cell_len
 from rich.text import Text
 
+from bridge.decide.status.progress import LiveProgress, RollProgress
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import two_unit_duration
-from bridge.report.terminal.progress import LiveProgress, RollProgress
-from bridge.report.terminal.rows import DONE, FAILED, ROLLING, abbreviated_list, counted
+from bridge.report.terminal.rows import DONE, FAILED, ROLLING, counted
 
 _NARROWEST, _WIDEST = 8, 40
 """Smallest and largest width of the services' names."""
@@ -81,3 +82,32 @@ def _task_counts(roll: RollProgress) -> str:
     others += ["baking"] if roll.bakes else []
     direction = "back" if roll.is_rollback else "new"
     return ", ".join([f"{roll.new}/{roll.desired} {direction}", *others])
+
+
+def unfinished_work_message(progress: LiveProgress, why: str, *, planned: bool = False) -> str:
+    """Return the message of a command that exits before its rollouts have finished.
+
+    The message says which work continues without the command, and how to resume the rest.
+
+    Args:
+        why: Why the command exits, as a sentence.
+        planned: Whether the command was applying a saved plan that somebody has reviewed.
+    """
+    if progress.leader:
+        return (
+            f"{why} The bridge on {progress.leader} leads and continues: see `vault-bridge status`."
+        )
+    sentences = [why]
+    if progress.rolls:
+        sentences.append(
+            f"Swarm completes the update of {abbreviated_list(progress.rolls)}; if that fails, "
+            "the next `sync`"
+            " or `run` rolls it back."
+        )
+    if progress.turns:
+        verb = "keeps its" if len(progress.turns) == 1 else "keep their"
+        sentences.append(f"{abbreviated_list(progress.turns)} {verb} former version until then.")
+    next_step = "`vault-bridge sync` continues."
+    if planned:  # a plain `sync` would also apply changes that nobody reviewed
+        next_step = "Make a new plan for the rest: `vault-bridge plan --out FILE`."
+    return " ".join([*sentences, next_step])

@@ -3,7 +3,7 @@
 import math
 import re
 import textwrap
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import accumulate
 
@@ -179,18 +179,3 @@ def first_lines_that_fit(text: str, width: int, height: int) -> str:
 def counted(count: int, noun: str) -> str:
     """Return a number with its noun: ``1 service``, ``2 services``."""
     return f"{count} {noun}{'' if count == 1 else 's'}"
-
-
-def abbreviated_list(names: Collection[str], between: str = ", ", *, rest: str = "") -> str:
-    """Return names for a sentence; if there are many, only the first ones and a count.
-
-    Args:
-        rest: Text after the count, which says where to find the others.
-    """
-    shown = list(names)[:_MAX_NAMES]
-    hidden = len(names) - len(shown)
-    return between.join(shown) + (f" and {hidden} more{rest}" if hidden else "")
-
-
-_MAX_NAMES = 5
-"""Maximum number of names in a sentence."""

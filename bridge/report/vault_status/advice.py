@@ -4,7 +4,7 @@ A step comes with a ``vault`` command wherever one exists. Otherwise it says who
 The user may write values, but not read them. A step that needs more says so before its command.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from bridge import encode
@@ -32,7 +32,6 @@ from bridge.model.advice.step import (
     Write,
     traits_of_source_type,
 )
-from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Owner, Reason, ReasonFamily, State
@@ -93,26 +92,27 @@ class VaultUserAdviser:
     """Writes the advice about one secret for a user who can reach Vault, but not the swarm.
 
     Attributes:
+        source: The path or role of the secret; None if it is not configured.
         good: The version of the path that ``vault kv rollback`` can restore, if any.
         requests: The KV path to which the user can write requests; None if ``vault.requests`` is
             not configured.
     """
 
     condition: Condition
-    secret: DesiredSecret | None = None
+    source: Source | None = None
     good: int | None = None
     requests: RequestPath | None = None
 
-    def advice(self, holds: Collection[Reason] = (), awaited: Iterable[Steps] = ()) -> Advice:
+    def advice(self, awaited: Iterable[Steps] = ()) -> Advice:
         """Return the advice on the secret's most pressing problem.
 
         Args:
-            holds: The reasons of the secret's lasting holds, such as a pause or a closed window.
-                Its condition may show a worse problem instead.
             awaited: The steps for each obstacle that the secret's rotation waits for, such as a
                 missing service or a node that is down.
         """
         condition = self.condition
+        # The condition may show a worse problem than a pause or a closed window.
+        holds = {hold.reason for hold in condition.delivery.holds}
         gates = [
             reason for reason in Reason if reason in holds and reason.family == ReasonFamily.GATE
         ]
@@ -187,9 +187,8 @@ class VaultUserAdviser:
         if isinstance(step.action, Shell) and step.action.words[:3] == _REVOKE_LEASE:
             command = encode.shell(*step.action.words)
             return _sentence_with_right(step, "update sys/leases/revoke/*", command)
-        if self.secret is None:
+        if (source := self.source) is None:
             return None
-        source = self.secret.source
         match step.action:
             case Write() if self._is_write_by_pipeline(step):
                 text = step_sentence(Step(_RERUN_PIPELINE, when=step.when))
@@ -225,7 +224,7 @@ class VaultUserAdviser:
         neither path accepts this command.
         """
         condition = self.condition
-        rotate_on = self.secret.lease.rotate_on if self.secret else None
+        rotate_on = condition.delivery.rotate_on
         if command == Command("rotate") and rotate_on:
             return step_sentence(step, f"{_vault_kv_command('put', rotate_on)} reason=rotate")
         if self.requests is None or command.name not in FIELDS_BY_COMMAND:
@@ -291,8 +290,7 @@ def _sentence_with_right(step: Step, right: str, command: str) -> str:
 
 
 def _vault_kv_command(command: str, source: Source, *flags: str) -> str:
-    path = f"{source.mount}/{source.vault_path}"
-    return encode.shell("vault", "kv", command, *_namespace_flag(source), *flags, path)
+    return encode.shell("vault", "kv", command, *_namespace_flag(source), *flags, source.full_path)
 
 
 def _namespace_flag(source: Source) -> list[str]:

@@ -2,9 +2,6 @@
 
 They are stored below ``<prefix>/<instance>/``. A stored document must still open after an upgrade,
 so give each new field a default, and never rename one: its name is the stored key.
-
-A version is identified by Vault's ``created_time``, since a path that is deleted counts from 1
-again.
 """
 
 import json
@@ -13,6 +10,7 @@ from functools import cache
 from typing import Any, Literal, get_args, get_origin, get_type_hints
 
 from bridge.model.configuration.desired import PATH_PLACEHOLDER
+from bridge.model.versions.outcome import RolloutState, Version, VersionOutcome
 
 HEARTBEAT = "bridge"
 INDEX = "index"
@@ -23,98 +21,6 @@ _PACKED = "packed"
 
 HEARTBEAT_INTERVAL = 60
 """Seconds between two heartbeats."""
-
-RolloutState = Literal["idle", "in progress", "held"]
-FormerValueState = Literal["none", "in use", "unchanged", "unused"]
-OutcomeState = Literal[
-    # Some task lacks the version.
-    "requested",  # it asks for a credential, which is not issued yet
-    "rolling",
-    "held",
-    "failed",
-    # All tasks have the version.
-    "kept",  # only because a later version is held
-    "retiring",  # the former value is still needed, for a while
-    "retirement held",  # the former value is needed or valid until somebody acts
-    "unchanged",  # it has replaced no value
-    "first",  # no former value is known
-    "done",  # the former value may be revoked
-]
-
-
-@dataclass(frozen=True, slots=True)
-class Version:
-    """A version's number, and when Vault created it."""
-
-    version: int
-    created: str
-
-
-@dataclass(frozen=True, slots=True)
-class FreedValue:
-    """A former value that a rotation has replaced, and that may now be revoked.
-
-    Attributes:
-        name: The text by which messages name the value, such as "the hand-made db_password".
-        version: Its version number in Vault; None if it is hand-made, or the number is ambiguous.
-        fields: Its fields whose values may be revoked. Empty if no record has their names.
-    """
-
-    name: str
-    docker_secret: str
-    version: int | None
-    fields: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, kw_only=True, slots=True)
-class FieldChanges:
-    """The names of the fields that a write to a KV path has changed. All are empty if unknown.
-
-    Attributes:
-        replaced, unchanged: Of the fields that a secret reads.
-        added, removed: Of all the path's fields, since no secret reads a misspelt one.
-        not_compared: Those in ``replaced`` whose former value could not be read.
-        maybe_added: Those in ``not_compared`` that the former version may have lacked.
-        moved: The fields that got a new value, but whose former value is in another field.
-    """
-
-    replaced: tuple[str, ...] = ()
-    added: tuple[str, ...] = ()
-    removed: tuple[str, ...] = ()
-    unchanged: tuple[str, ...] = ()
-    not_compared: tuple[str, ...] = ()
-    maybe_added: tuple[str, ...] = ()
-    moved: tuple[str, ...] = ()
-
-    @classmethod
-    def of(cls, **names: set[str]) -> FieldChanges:
-        """Return the changes with these sets of names, each in alphabetical order."""
-        return cls(**{group: tuple(sorted(names[group])) for group in names})
-
-
-@dataclass(frozen=True, kw_only=True, slots=True)
-class VersionOutcome:
-    """The fate of one version of a Vault path, with regard to one secret.
-
-    Attributes:
-        path: The secret's ``source``, or its ``rotate_on``.
-        created: Vault's ``created_time`` of the version; empty for a generation of a role.
-        fields: The changes of a KV version; None for a credential that Vault issues.
-        former_version: The number of the version whose value may be revoked; None unless the state
-            is "done", or if the number is unknown or ambiguous.
-        freed: All values that may be revoked; empty unless the state is "done", or if they are
-            unknown.
-        untried: The version that was replaced before any service had it. It is not in ``freed``.
-    """
-
-    path: str
-    version: int
-    created: str
-    state: OutcomeState = "rolling"
-    fields: FieldChanges | None = None
-    former_version: int | None = None
-    freed: tuple[FreedValue, ...] = ()
-    untried: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,18 +51,11 @@ class SecretStatus:
         outcomes: The fate of each version. An earlier version without an outcome is superseded.
             None if the bridge is too old to publish outcomes.
         seen: The current version of ``source``, or of ``rotate_on``, as the bridge last read it.
-        complete: The version that every task has and is healthy on.
-        former: Whether the value that the current version replaces may be revoked. Only "unused"
-            means yes; see ``former_value_state``.
+        complete, failed, former: The outcomes in brief: the version that all tasks have, those that
+            have failed, and whether the value that the current one replaces is ``unused``.
         kind: Source type, as in ``status --json``.
         since: The version that first had the current content. If v2 changed the value, and v3 and
             v4 repeat it, this is v2.
-        before_since: Like ``former``, but about the value that the version ``since`` replaced.
-        through: The last version that only repeats the value of ``since``, but still counts as part
-            of the same rotation. That is so for versions that were mirrored before the rotation was
-            confirmed. None if unknown.
-        fields: The fields of a KV source that the secret is made from; empty if it may use any
-            field.
         resumes: When a held rollout continues by itself, as when a window opens; RFC 3339.
         certificates: Newest first.
         created: When the content in use was first written; RFC 3339, like the other times.
@@ -165,24 +64,14 @@ class SecretStatus:
         cause: The root cause, on which the advice in ``to_do`` is based.
         error: The cause of the current version's failure, which readers show in place of
             ``message``; empty if there is none, or if ``message`` has more to say.
-        replaced: The number of the version that had the former value; None if that is unknown or
-            ambiguous.
-        freed: All values that may be revoked after the latest rotation. It is empty while a former
-            value is still needed, or if the values are unknown.
         vault_name, running_name: The Docker secrets of ``vault_version`` and ``running_version``;
             None if the version number is enough to identify the Docker secret.
         running_outside_vault: The Docker secret of ``running_version`` if Vault has another value
             under that number, or none; otherwise None.
-        answers: For some credentials, the last write to ``rotate_on`` that each one fulfils. An
-            entry has the credential's number and the ``created_time`` of that write. There are
-            entries for the newest credential, for ``complete`` and for each of ``failed``. None
-            if the document lacks them.
         lost: Whether a service has a credential that no longer works.
         failing: The services that fail, or on which a version has failed, whatever their state.
         unrevoked: The former credentials that may still work, since their revocation fails.
         kept_users: The former users who, or whose sessions, are known to have outlived their lease.
-        tested: Whether a health check, ``verify``, ``precheck`` or a finished run has tested
-            ``complete``, with each field that any write in ``outcomes`` has replaced.
         unchecked: Why ``precheck`` does not test the credential in use, see
             ``WhyCredentialIsUnchecked``.
         next_step: The first step of ``to_do`` in a few words.
@@ -202,14 +91,11 @@ class SecretStatus:
     seen: Version | None
     complete: Version | None
     failed: tuple[Version, ...]
-    former: FormerValueState
+    former: str
     summary: str = ""
     to_do: str = ""
     kind: str = ""
     since: Version | None = None
-    before_since: FormerValueState = "unchanged"
-    through: int | None = None
-    fields: tuple[str, ...] = ()
     resumes: str | None = None
     certificates: tuple[Certificate, ...] = ()
     created: str | None = None
@@ -218,26 +104,17 @@ class SecretStatus:
     expires: str | None = None
     cause: str | None = None
     error: str = ""
-    replaced: int | None = None
-    answers: tuple[Version, ...] | None = None
     lost: bool = False
     failing: tuple[str, ...] = ()
     unrevoked: tuple[int, ...] = ()
     kept_users: tuple[str, ...] = ()
-    tested: bool = False
     unchecked: str | None = None
     next_step: str | None = None
     steps: tuple[str, ...] = ()
-    freed: tuple[FreedValue, ...] = ()
     vault_name: str | None = None
     running_name: str | None = None
     running_outside_vault: str | None = None
     outcomes: tuple[VersionOutcome, ...] | None = None
-
-    @property
-    def unfinished_state(self) -> OutcomeState:
-        """The outcome of a version that some task still lacks, and that has not failed."""
-        return "held" if self.rollout == "held" else "rolling"
 
     def outcome_of(self, path: str, version: Version) -> VersionOutcome | None:
         """Return the outcome of a version of ``source`` or ``rotate_on``; None if there is none."""

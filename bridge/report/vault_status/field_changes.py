@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import astuple
 
 from bridge import encode
-from bridge.report.vault_status.documents import FieldChanges, VersionOutcome
+from bridge.model.versions.outcome import FieldChanges, VersionOutcome
 
 _NOT_COMPARED = "not compared with the former version, which the bridge could not read"
 _MOVED = "former value is still in another field"

@@ -18,6 +18,7 @@ from rich.text import Text
 from bridge import encode
 from bridge.errors import Exit
 from bridge.model.reasons import NOT_CONFIGURED, UNREACHABLE, Reason, State
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import (
     parse_seconds,
     parse_seconds_or_none,
@@ -28,7 +29,6 @@ from bridge.report.terminal.rows import (
     FAILED,
     HELD,
     ROLLING,
-    abbreviated_list,
     new_table,
     print_table,
     print_wrapped,

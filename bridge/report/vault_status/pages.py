@@ -80,7 +80,7 @@ def row_for_unresolved_name(condition: Condition) -> SecretRow:
     steps = advice.VaultUserAdviser(condition).advice()
     return SecretRow(
         secret=condition.name,
-        source=f"{source.mount}/{source.vault_path}" if source else "",
+        source=source.full_path if source else "",
         state=condition.state,
         reason=condition.reason,
         overdue=False,

@@ -26,16 +26,14 @@ from bridge.model.reasons import (
 )
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
+from bridge.model.versions.outcome import OutcomeState, Version, VersionOutcome, unfinished_state
 from bridge.report.vault_status.documents import (
     HEARTBEAT,
     INDEX,
     SECRETS,
     HeartbeatDocument,
     Index,
-    OutcomeState,
     SecretStatus,
-    Version,
-    VersionOutcome,
 )
 from bridge.report.vault_status.explanation import (
     ASK_OPERATORS,
@@ -389,10 +387,9 @@ def _outcome_of(goal: WaitGoal, status: SecretStatus) -> VersionOutcome | None:
         return status.outcome_of(goal.path, goal.wanted)
     outcome = status.outcome_of(status.source, goal.wanted)  # for both roles of a static pair
     number = goal.wanted.version
-    if outcome is None and number >= (status.vault_version or 0):  # unfinished, or not issued
-        return VersionOutcome(
-            path=status.source, version=number, created="", state=status.unfinished_state
-        )
+    if outcome is None and number >= (status.vault_version or 0):  # it is not issued yet
+        state = unfinished_state(status.rollout)
+        return VersionOutcome(path=status.source, version=number, created="", state=state)
     return outcome
 
 
@@ -458,7 +455,7 @@ def _why_write_is_no_rotation(
     outcomes = []
     for status in statuses:
         outcome = _outcome_of(goal, status) if status else None
-        if outcome is None or _RESULTS[outcome.state][True] != WaitResult.DONE:
+        if outcome is None or not outcome.is_finished:
             return None
         outcomes.append(outcome)
     changes = changes_of_write(outcomes)

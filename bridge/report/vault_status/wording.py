@@ -3,16 +3,16 @@
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass
 
+from bridge.decide.status.outcome.answer import current_outcome
+from bridge.decide.status.standing import Setback
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.documents import Document, KvDocument, Unreadable
-from bridge.model.versions.source import Source
+from bridge.model.text.names import abbreviated_list
+from bridge.model.text.times import timestamp_or_none
+from bridge.model.versions.outcome import FieldChanges, VersionOutcome
 from bridge.report.next_step import unconfirmed_users_warning
-from bridge.report.terminal.rows import abbreviated_list
-from bridge.report.vault_status.documents import FieldChanges, SecretStatus, VersionOutcome
-from bridge.report.version_outcome import setback_of
+from bridge.report.vault_status.documents import Certificate
 
 _ALTHOUGH_IN_USE = {
     Reason.UP_TO_DATE: "its rotation is not finished",
@@ -35,70 +35,119 @@ _ALTHOUGH_IN_USE = {
 """By reason, the end of the summary "v2 is in use, but ...", if tasks have the newest version."""
 
 
-def secret_summary(
-    status: SecretStatus,
-    reason: Reason,
-    current: SecretVersion | None,
-    numbering: VaultNumbering,
-    swarm: SwarmView,
-    *,
-    is_issuing: bool,
-) -> str:
-    """Return a secret's status in one line, such as "v2 is being rolled out".
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """Words a secret's status in one line, such as "v2 is being rolled out".
 
     The line does not change while a rollout goes from task to task.
 
-    Args:
-        reason: Why the current version is held, if it is.
+    Versions go by Vault's numbers, which are all that this reader can look up. Say that a team has
+    moved in with `smtp_pass_v3`, which is version 1 in Vault. The next Docker secret is
+    `smtp_pass_v2_ckcs`. Those names look like a downgrade, so the summary says "v1" and "v2". Only
+    a value that Vault lacks goes by its Docker secret.
+
+    Attributes:
+        versions: The secret's versions, newest first.
         current: Vault's current version, once it is mirrored.
-        is_issuing: Whether a new credential is due, which has no number yet.
+        setback: Why that version is set aside, if it is.
     """
-    in_use = _names_of(swarm.secret_ids_of_live_tasks, numbering)
-    used = _versions_in_use_text(in_use, _names_of(swarm.services_by_secret, numbering))
-    name = "the secret"
-    if status.vault_version:
-        number = status.vault_version
-        name = numbering.name_of(current) if current else numbering.name_of_number(number)
-    # By id, since Vault numbers versions from 1 again after a path was deleted.
-    has_current = current is not None and current.id in swarm.secret_ids_of_live_tasks
-    has_only_current = has_current and len(in_use) == 1
 
-    if current and (where := _where_it_failed(current, swarm)) is not None:
-        failure = f"{numbering.name_of(current)} failed{where}"
-        return f"{failure}; {'tasks still use it' if has_only_current else used}"
-    if status.rollout != "held":
-        former = _former_value_text(status.current_outcome)
-        return _summary_without_hold(
-            status, name, used, former, has_tasks=bool(in_use), issues=is_issuing
-        )
-    why = "" if reason == Reason.UP_TO_DATE else f" ({reason})"
-    if status.vault_version is None or has_only_current:
-        problem = _problem_with_version_in_use_text(status, reason)
-        return f"{used}, but {problem}{why}" if in_use else f"it is not mirrored{why}"
-    return f"{name} is held{' for some services' if has_current else ''}{why}; {used}"
+    condition: Condition
+    versions: Sequence[SecretVersion]
+    current: SecretVersion | None
+    setback: Setback | None
+
+    def headline(self) -> str:
+        """Return the start of the line, which words the outcome of the current version."""
+        condition, delivery = self.condition, self.condition.delivery
+        in_use = self._names_of(delivery.in_tasks)
+        used = _versions_in_use_text(in_use, self._names_of(delivery.in_specs))
+        # By id, since Vault numbers versions from 1 again after a path was deleted.
+        has_current = delivery.current_id in delivery.in_tasks
+        has_only_current = has_current and len(in_use) == 1
+        name = self._current_name()
+
+        if self.setback and self.setback.cause == "failed":
+            failure = f"{name} failed{_where_it_failed(self.setback)}"
+            return f"{failure}; {'tasks still use it' if has_only_current else used}"
+        if delivery.rollout != "held":
+            return _summary_without_hold(condition, name, used)
+        why = "" if delivery.reason == Reason.UP_TO_DATE else f" ({delivery.reason})"
+        if condition.vault_version is None or has_only_current:
+            problem = _problem_with_version_in_use_text(condition)
+            return f"{used}, but {problem}{why}" if in_use else f"it is not mirrored{why}"
+        return f"{name} is held{' for some services' if has_current else ''}{why}; {used}"
+
+    def warnings(self, certificates: Sequence[Certificate]) -> Iterator[str]:
+        """Yield the warnings that follow the headline, such as "api is failing"."""
+        condition = self.condition
+        # A more important finding hides these failures in the services' states.
+        if failing := [service.name for service in condition.services if service.hidden_failure]:
+            yield f"{abbreviated_list(failing)} {'are' if failing[1:] else 'is'} failing"
+        is_warned_of = (condition.state, condition.reason) == (State.SYNCED, Reason.CONTENT_DAMAGED)
+        if is_warned_of and self.current and self.current.flaws:
+            yield f"the new value looks damaged: {self.current.flaws}"
+        if condition.overdue:
+            yield f"a rotation is overdue since {timestamp_or_none(condition.overdue_at)}"
+        yield from self._credential_warnings(certificates)
+
+    def _credential_warnings(self, certificates: Sequence[Certificate]) -> Iterator[str]:
+        condition = self.condition
+        # Whoever has the private key of a replaced certificate can still use it.
+        former = [certificate for certificate in certificates if certificate.former]
+        if condition.has_lost_credential:  # the headline says that the one in use is not valid
+            former = [c for c in former if c.version != condition.running_version]
+        if former:
+            last, *others = former
+            certificate = f"the certificate of {self._name_of_number(last.version)} ({last.serial})"
+            more = f", and {len(others)} more are valid too" if others else ""
+            yield f"{certificate} is still valid until {last.expires}{more}"
+
+        for credential in condition.unrevoked:
+            name = self._name_of_number(credential.version)
+            if credential.user:
+                yield f"the user {credential.user} of {name} may still log in"
+            else:
+                yield f"the credential of {name} may still be valid"
+        if warning := unconfirmed_users_warning(condition.unconfirmed_users):
+            yield warning
+        if condition.unchecked:
+            yield condition.unchecked.message
+
+    def _current_name(self) -> str:
+        if self.current:
+            return self._name_of(self.current)
+        number = self.condition.vault_version
+        return self._name_of_number(number) if number else "the secret"
+
+    def _names_of(self, ids: Container[str]) -> list[str]:
+        versions = (version for version in reversed(self.versions) if version.id in ids)
+        return list(dict.fromkeys(map(self._name_of, versions)))
+
+    def _name_of(self, version: SecretVersion) -> str:
+        if version.id in self.condition.delivery.outside_vault:
+            return version.docker_name
+        if version.identity.source.leased and version.name.docker_name:
+            return str(version.name)
+        return self._name_of_number(version.identity.version)
+
+    def _name_of_number(self, number: int) -> str:
+        # With `rotate_on`, the reader waits for a version of that path, and would mistake a "v2".
+        prefix = f"{self.condition.name}_" if self.condition.delivery.rotate_on else ""
+        return f"{prefix}v{number}"
 
 
-def _names_of(ids: Container[str], numbering: VaultNumbering) -> list[str]:
-    """Return the names of the secret's versions that are among ``ids``, oldest first."""
-    versions = (version for version in reversed(numbering.versions) if version.id in ids)
-    return list(dict.fromkeys(map(numbering.name_of, versions)))
-
-
-def _where_it_failed(version: SecretVersion, swarm: SwarmView) -> str | None:
-    """Return the words after "v2 failed"; None if the version has not failed."""
-    setback = setback_of(version, swarm)
-    if setback is None or setback.cause != "failed":
-        return None
-    if swarm.failure_on_removed_service(version) is not None and not setback.services:
+def _where_it_failed(setback: Setback) -> str:
+    """Return the words after "v2 failed"."""
+    if setback.is_on_removed_service and not setback.services:
         return " on a service that was removed since"
     where = f" on {abbreviated_list(setback.services)}" if setback.services else ""
     return f"{where} and was rolled back" if setback.is_rolled_back else where
 
 
-def _former_value_text(outcome: VersionOutcome | None) -> str:
+def _former_value_text(outcome: VersionOutcome) -> str:
     """Return the end of a summary, which says what ``wait`` says about the former value."""
-    state = outcome.state if outcome else None
-    changes = (outcome and outcome.fields) or FieldChanges()
+    state, changes = outcome.state, outcome.fields or FieldChanges()
     if state in ("first", "retirement held"):
         return ""  # there is none, or a warning on its database user follows
     if state not in ("done", "unchanged"):
@@ -115,134 +164,40 @@ def _former_value_text(outcome: VersionOutcome | None) -> str:
     return "; the former value is unused"
 
 
-def _summary_without_hold(
-    status: SecretStatus, name: str, used: str, former: str, *, has_tasks: bool, issues: bool
-) -> str:
-    if status.reason == Reason.RELEASE_ROLLED_BACK:
-        former = former if status.complete else ""
+def _summary_without_hold(condition: Condition, name: str, used: str) -> str:
+    outcome = current_outcome(condition)
+    has_arrived = outcome is not None and outcome.has_reached_all_tasks
+    former = _former_value_text(outcome) if outcome and has_arrived else ""
+    if condition.reason == Reason.RELEASE_ROLLED_BACK:
         return f"{used}{former}; Swarm rolled back a release that named a retired version"
-    if issues:
+    if condition.delivery.is_issuing:
         return f"{used}; a new credential is about to be issued"
-    if status.complete is None or status.state != State.SYNCED:
+    if not has_arrived or condition.state != State.SYNCED:
         return f"{name} is being rolled out"
-    if has_tasks:
+    if condition.delivery.in_tasks:
         return used + former
-    outcome = status.current_outcome
-    is_freed = outcome and outcome.state == "done" and not status.services
+    is_freed = outcome and outcome.state == "done" and not condition.services
     return f"{name} is mirrored; no task uses it{former if is_freed else ''}"
 
 
-def _problem_with_version_in_use_text(status: SecretStatus, reason: Reason) -> str:
-    if status.lost and reason != Reason.LEASE_VANISHED:
+def _problem_with_version_in_use_text(condition: Condition) -> str:
+    reason = condition.delivery.reason
+    is_invalid = condition.has_lost_credential and not condition.may_lost_credential_work
+    if is_invalid and reason != Reason.LEASE_VANISHED:
         return "it is no longer valid, and its replacement is held"
-    if status.reason == Reason.LEASE_ENDING:
+    if condition.reason == Reason.LEASE_ENDING:
         return _ALTHOUGH_IN_USE[Reason.LEASE_ENDING]
-    names = [service.name for service in status.services if service.reason == reason]
+    names = [service.name for service in condition.services if service.reason == reason]
     if names and reason == Reason.SERVICE_UNHEALTHY:
         return f"{abbreviated_list(names)} {'are' if names[1:] else 'is'} unhealthy"
-    behind = [s.name for s in status.services if s.version != status.vault_version]
-    if behind and status.vault_version:
+    behind = [s.name for s in condition.services if s.version != condition.vault_version]
+    if behind and condition.vault_version:
         return f"not by {abbreviated_list(behind)}"
     return _ALTHOUGH_IN_USE.get(reason, "it needs attention")
-
-
-def summary_warnings(
-    status: SecretStatus,
-    condition: Condition,
-    current: SecretVersion | None,
-    numbering: VaultNumbering,
-) -> Iterator[str]:
-    """Yield the warnings that follow a secret's summary, such as "api is failing"."""
-    # A more important finding hides these failures in the services' states.
-    if failing := [service.name for service in condition.services if service.hidden_failure]:
-        yield f"{abbreviated_list(failing)} {'are' if failing[1:] else 'is'} failing"
-    is_warned_of = (condition.state, condition.reason) == (State.SYNCED, Reason.CONTENT_DAMAGED)
-    if is_warned_of and current and current.flaws:
-        yield f"the new value looks damaged: {current.flaws}"
-    if status.overdue:
-        yield f"a rotation is overdue since {status.overdue_at}"
-    yield from _credential_warnings(status, condition, numbering)
-
-
-def _credential_warnings(
-    status: SecretStatus, condition: Condition, numbering: VaultNumbering
-) -> Iterator[str]:
-    # Whoever has the private key of a replaced certificate can still use it.
-    former = [certificate for certificate in status.certificates if certificate.former]
-    if status.lost:  # the summary says that the one in use is not valid
-        former = [c for c in former if c.version != status.running_version]
-    if former:
-        last, *others = former
-        name = numbering.name_of_number(last.version)
-        more = f", and {len(others)} more are valid too" if others else ""
-        yield f"the certificate of {name} ({last.serial}) is still valid until {last.expires}{more}"
-
-    for credential in condition.unrevoked:
-        name = numbering.name_of_number(credential.version)
-        if credential.user:
-            yield f"the user {credential.user} of {name} may still log in"
-        else:
-            yield f"the credential of {name} may still be valid"
-    if warning := unconfirmed_users_warning(condition.unconfirmed_users):
-        yield warning
-    if condition.unchecked:
-        yield condition.unchecked.message
-
-
-@dataclass(frozen=True, slots=True)
-class VaultNumbering:
-    """Vault's numbers for the versions of one secret, which are all that this reader can look up.
-
-    A team has moved in with `smtp_pass_v3`, which is version 1 in Vault. The next Docker secret is
-    `smtp_pass_v2_ckcs`. Those names look like a downgrade, so the status in Vault says "v1" and
-    "v2". Only a value that Vault lacks goes by its Docker secret.
-
-    With `rotate_on`, the reader waits for a version of that path, and would take "v2" for one of
-    those. So the status calls such a credential `db_v2`.
-
-    Attributes:
-        document: Vault's latest answer for ``source``.
-        versions: The secret's versions, newest first.
-        prefix: The text before ``vN``: the secret's name and ``_`` if it has ``rotate_on``.
-    """
-
-    source: Source
-    document: Document | Unreadable
-    versions: Sequence[SecretVersion]
-    prefix: str
-
-    def is_outside_vault(self, version: SecretVersion) -> bool:
-        """Return whether the version's number stands for another value in Vault, or for none.
-
-        Its value was made by hand, is from a former path, or is from before the path was deleted
-        or Vault was restored.
-        """
-        identity, document = version.identity, self.document
-        if identity.is_hand_made or identity.source != self.source or version.is_lost_in_restore:
-            return True
-        if self.source.leased:
-            return False
-        if not isinstance(document, KvDocument):
-            return identity.path_created != self.versions[0].identity.path_created
-        if in_vault := document.versions.get(identity.version):
-            return in_vault.created != identity.created
-        # Vault forgets versions beyond `max_versions`, and does not reuse their numbers.
-        return identity.path_created != document.path_created or identity.version > document.current
-
-    def name_of(self, version: SecretVersion) -> str:
-        """Return a version's name: ``v2``, or its Docker secret if Vault lacks the value."""
-        if self.is_outside_vault(version):
-            return version.docker_name
-        if self.source.leased and version.name.docker_name:
-            return str(version.name)
-        return self.name_of_number(version.identity.version)
-
-    def name_of_number(self, number: int) -> str:
-        """Return the name of a version of the source, which need not be mirrored."""
-        return f"{self.prefix}v{number}"
 
 
 def _versions_in_use_text(in_tasks: Sequence[str], in_specs: Sequence[str]) -> str:
     if in_specs and not in_tasks:  # "no version is in use" would invite a revocation
         return f"no task is running, and the next would get {' or '.join(in_specs)}"
-    return f"{' and '.join(in_tasks) or 'no version'} {'are' if in_tasks[1:] else 'is'} in use"
+    names = " and ".join(in_tasks) or "no mirrored version"
+    return f"{names} {'are' if in_tasks[1:] else 'is'} in use"

@@ -15,8 +15,8 @@ from bridge.model.configuration.desired import (
 )
 from bridge.model.content.payload import Concealed
 from bridge.model.stored.requests import AdoptionMatch
+from bridge.model.versions.outcome import Version
 from bridge.operate.requests import Operator
-from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.verdict import WaitGoal
 from bridge.servers.swarm import Swarm
 from bridge.sources.kv.source import KvPath

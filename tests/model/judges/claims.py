@@ -11,7 +11,8 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
 from bridge.model.reasons import State
-from bridge.report.vault_status.documents import SECRETS, Version
+from bridge.model.versions.outcome import Version
+from bridge.report.vault_status.documents import SECRETS
 from bridge.report.vault_status.verdict import WaitGoal
 from tests.model.harness.bench import LONGEST_PAUSE
 from tests.model.harness.runs import step

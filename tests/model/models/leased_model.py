@@ -13,7 +13,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.labels import ACCESSOR, LEASE
-from bridge.report.vault_status.documents import Version
+from bridge.model.versions.outcome import Version
 from bridge.report.vault_status.verdict import WaitGoal
 from bridge.sources.database.source import DatabaseRole
 from tests.model.harness.bench import LONGEST_PAUSE

@@ -5,12 +5,12 @@ from dataclasses import replace
 import pytest
 
 from bridge.check.service_settings import aliases_by_service, check_aliases, rollout_safety_advice
+from bridge.decide.status.details import alias_summaries
 from bridge.model.configuration.window import Window
 from bridge.model.reporting.findings import Level
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import STACK_LABEL
-from bridge.report.status.aliases import alias_summaries
 from tests.support.builders import NOW, desired_of, secret_of, service_of, wanted, world_of
 
 

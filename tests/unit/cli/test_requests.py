@@ -17,13 +17,24 @@ from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, Servi
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.leased import UnconfirmedUser
+from bridge.model.versions.labels import GOOD
 from bridge.model.wait_until import WaitUntil
 from bridge.operate.follow import RequestTimedOut
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.requests import Operator
 from bridge.servers.label_writes import write_state_config_labels
 from bridge.servers.swarm import Swarm
-from tests.support.builders import desired_of, generation_secret, leased
+from tests.support.builders import (
+    PATH_CREATED,
+    desired_of,
+    document,
+    generation_secret,
+    leased,
+    plan_of,
+    secret_of,
+    service_of,
+    world_of,
+)
 from tests.support.fakes import Clock, FakeSwarm
 
 CALLS = [
@@ -43,6 +54,12 @@ CALLS = [
 WAITING = ["resume", "rollback", "retry", "rotate", "resync", "approve"]
 
 
+def _plan_after_a_tested_rollout() -> Plan:
+    api = service_of("api", "db_v1", probe_interval=5.0)
+    secret = secret_of(1, labels={GOOD: PATH_CREATED})
+    return plan_of(desired_of("api"), world_of(document(1), [secret], [api]))
+
+
 class _Operator:
     """Records the latest request, and stores nothing."""
 
@@ -54,7 +71,7 @@ class _Operator:
         self.more: dict[str, Any] = {}
         self.followed: tuple[str, float, WaitUntil] | None = None
         self.trouble: Exception | None = None
-        self.plan = Plan(chains=(), holds=(), conditions=())
+        self.plan = _plan_after_a_tested_rollout()
 
     def __getattr__(self, name: str) -> Any:
         def request(*args: Any, **more: Any) -> str:
@@ -99,7 +116,6 @@ def operator(monkeypatch: pytest.MonkeyPatch) -> _Operator:
     monkeypatch.setattr(requests, "Operator", lambda _swarm, _desired, **_: recorder)
     monkeypatch.setattr(requests, "wait_for_request", recorder.follow)
     monkeypatch.setattr(requests, "read_users_whose_sessions_would_stay", lambda *_: [])
-    monkeypatch.setattr(requests, "is_newest_credential_tested", lambda *_: True)
     return recorder
 
 

@@ -15,9 +15,10 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_la
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Deletion, Unreadable
 from bridge.model.versions.labels import DEAD, RETIRING, USER
+from bridge.model.versions.outcome import Version
 from bridge.report.status.messages import message_and_step_lines
 from bridge.report.status.table import lease_lines, unchecked_credential_lines
-from bridge.report.vault_status.documents import Index, Version
+from bridge.report.vault_status.documents import Index
 from bridge.report.vault_status.verdict import WaitGoal, wait_verdicts
 from tests.support.builders import (
     NOW,

@@ -6,9 +6,11 @@ from dataclasses import replace
 import pytest
 
 from bridge.cli.wait.follow import result_as_json
+from bridge.decide.cycle import decide
 from bridge.evidence.histories import histories_of
 from bridge.evidence.records import RecordAuthor, records_of_outcome
 from bridge.model.configuration.desired import Retain
+from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import ReasonFamily
 from bridge.model.reporting.vitals import HeartbeatRecord
@@ -107,7 +109,7 @@ class Outputs(OneService):
         assert sorted(self.freed_by_wait()) == unused
         assert self.in_vault().rows["db"].summary.endswith("; the former value is unused")
         assert self.page_row().standing == "current"
-        assert self.page_row().details.still_needed is None
+        assert "Do not revoke" not in " ".join(self.page_row().details.revocation)
         assert self.audited().is_complete
 
 
@@ -122,7 +124,7 @@ def test_all_outputs_agree_through_a_rotation_and_a_failed_one():
     assert day.in_vault().rows["db"].reason == day.page_row().secret.reason == "RollFailed"
     assert day.in_vault().rows["db"].summary.startswith("v3 failed on api and was rolled back")
     assert day.page_row().setback == "v3 failed, rolled back"
-    assert "db_v2" in day.page_row().details.still_needed
+    assert day.page_row().details.revocation[0].startswith("Do not revoke db_v2 yet.")
     assert day.audited().failed
 
     # Version 3 has worked nowhere, so it may hold the password of version 4 beside a typo.
@@ -208,6 +210,7 @@ def test_a_write_that_changes_nothing_does_not_make_the_one_before_it_tested():
     swarm = shop.former.swarm
     swarm = replace(swarm, services=tuple(replace(s, probe_interval=5.0) for s in swarm.services))
     world = replace(shop.former, swarm=swarm)
-    status = build_status_documents(shop.desired, world, shop.plan).documents["secrets/shop_api"]
+    plan = decide(shop.desired, world, Memory(), shop.clock())
+    status = build_status_documents(shop.desired, world, plan).documents["secrets/shop_api"]
     assert [each.state for each in status.outcomes[-2:]] == ["done", "unchanged"]
-    assert not status.tested
+    assert not any(each.tested for each in status.outcomes)

@@ -5,8 +5,9 @@ from dataclasses import replace
 from bridge.cli.wait.follow import result_as_json
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.versions.labels import GOOD, UNUSED
+from bridge.model.versions.outcome import Version
 from bridge.report.vault_status.advice import VaultUserAdviser
-from bridge.report.vault_status.documents import HeartbeatDocument, Index, Version
+from bridge.report.vault_status.documents import HeartbeatDocument, Index
 from bridge.report.vault_status.verdict import InstanceDocuments, WaitGoal, wait_verdicts
 from tests.support.builders import (
     NOW,
@@ -72,4 +73,10 @@ def may_revoke_of(verdicts):
 
 
 def to_do(condition, secret, good, requests=None):
-    return VaultUserAdviser(condition, secret, good, requests).advice().to_do
+    source = secret.source if secret else None
+    delivery = replace(condition.delivery, rotate_on=secret.lease.rotate_on if secret else None)
+    return (
+        VaultUserAdviser(replace(condition, delivery=delivery), source, good, requests)
+        .advice()
+        .to_do
+    )

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.cli.wait.follow import closing_lines, poll_until_final
-from bridge.report.vault_status.documents import Version
+from bridge.model.versions.outcome import Version
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
     WaitGoal,

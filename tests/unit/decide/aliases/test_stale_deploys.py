@@ -343,8 +343,8 @@ def test_a_job_does_not_hide_the_remedy_for_a_stale_deploy_in_vault():
     shop.cycle()
     shop.repair()
     shop.cycle()
-    reader = VaultUserAdviser(shop.plan.conditions[0], shop.desired.secrets[0], None, None)
-    advice = reader.advice(set(), [(Step("run the job"),)]).to_do
+    reader = VaultUserAdviser(shop.plan.conditions[0], shop.desired.secrets[0].source)
+    advice = reader.advice([(Step("run the job"),)]).to_do
     assert advice.index("run the job") < advice.index("name the alias")
 
 

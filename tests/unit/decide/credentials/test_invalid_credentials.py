@@ -4,7 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from bridge.decide.context import Context
+from bridge.decide.credentials.generations import generations_by_name
+from bridge.decide.credentials.stage import GenerationStage
 from bridge.decide.next_cycle.remember import next_memory
+from bridge.decide.status.outcome.answer import outcomes_of
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService, TendGeneration
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.reasons import Reason, State
@@ -79,7 +83,7 @@ def test_refused_login_is_marked_and_replaced() -> None:
 def test_mark_counts_after_a_restart_whatever_vault_answers(fate) -> None:
     plan = plan_for([generation_secret(1, labels=IS_DEAD)], "db_v1", {"db_v1": seen(fate)})
     assert plan.conditions[0].state != State.SYNCED
-    assert "id-db_v1" in plan.unconfirmed
+    assert not any(o.has_reached_all_tasks for o in outcomes_of(plan.conditions[0]))
     assert not lease_steps(plan)
 
 
@@ -121,7 +125,7 @@ def test_crashes_on_a_good_lease_get_a_new_generation_and_prove_nothing() -> Non
     plan = crashing([generation_secret(1)])
     assert crash_count(plan) == ["1"]
     assert not marked(plan, DEAD)
-    assert not plan.unconfirmed
+    assert not plan.conditions[0].has_lost_credential
 
 
 def test_a_single_crash_or_a_failing_deploy_gets_no_generation() -> None:
@@ -205,4 +209,7 @@ def test_rotate_now_ends_an_unused_credential_although_its_successor_is_not_good
 
 def test_dead_credential_of_a_former_role_is_withheld_too() -> None:
     former = generation_secret(1, role=DatabaseRole("", "database", "former"), labels=IS_DEAD)
-    assert "id-db_v1" in plan_for([former, generation_secret(2, good=False)], "db_v2").unconfirmed
+    world = leased_world([former, generation_secret(2, good=False)], [service_of("api", "db_v2")])
+    generations = generations_by_name(Context(DESIRED, world, Memory(), NOW))["db"]
+    alive = [each.stored.id for each in generations if each.stage == GenerationStage.ALIVE]
+    assert (len(generations), alive) == (2, ["id-db_v2"])

@@ -5,8 +5,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from bridge.decide.cycle import decide
 from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
-from bridge.decide.versions.use import have_services_tested
+from bridge.decide.status.outcome.answer import current_outcome
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     MAX_FILES,
@@ -16,6 +17,7 @@ from bridge.model.configuration.desired import (
     Mapping,
 )
 from bridge.model.content.payload import Concealed
+from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import AdoptionMatch
 from bridge.operate.requests import Operator
@@ -288,11 +290,14 @@ def test_each_replaced_field_needs_a_test_even_if_no_service_mounts_it(entry):
 
     def is_tested_after(**fields):
         shop.patch(**fields)
-        swarm = shop.look()
+        swarm = shop.former.swarm
         swarm = replace(
             swarm, services=tuple(replace(s, probe_interval=5.0) for s in swarm.services)
         )
-        return have_services_tested(swarm.versions_of("default", "shop_api")[0], [], swarm)
+        plan = decide(shop.desired, replace(shop.former, swarm=swarm), Memory(), shop.clock())
+        outcome = current_outcome(plan.conditions[0])
+        assert outcome.state == "done"
+        return outcome.tested
 
     assert is_tested_after(KEY="key-2")
     assert not is_tested_after(MAIL="mail-2")

@@ -19,9 +19,9 @@ from bridge.model.configuration.desired import (
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.model.versions.documents import PathList
+from bridge.model.versions.outcome import Version
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import sync_exit_code
-from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult
 from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.model.harness.bench import Bench

@@ -17,7 +17,7 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.marks import UnconfirmedServices
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS
-from bridge.report.status.guesses import guessed_worker_warnings
+from bridge.report.revocation import revocation_lines
 from tests.support.fakes.cluster import HASTY
 from tests.unit.decide.rollout.exit_scenes import Exiting
 
@@ -129,7 +129,7 @@ def test_with_the_guess_a_success_names_it_and_the_default_withdraws_it():
     bench.rotate("typo")
     assert bench.document().former == "unused"
     assert "guess that api" in bench.document().summary
-    (caveat,) = guessed_worker_warnings([bench.status()[1]], bench.desired, bench.look())
+    _unused, caveat = revocation_lines([bench.status()[1]])
     assert "guess that api" in caveat
 
     bench.events.clear()

@@ -4,10 +4,21 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.use import have_services_tested
+from bridge.decide.context import Context
+from bridge.decide.status.outcome.complete import evidence_of
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import Probe
-from tests.support.builders import document, secret_of, service_of, world_of
+from bridge.model.cycle.conditions import ServiceCondition
+from bridge.model.cycle.memory import Memory
+from bridge.model.reasons import Reason, State
+from tests.support.builders import (
+    NOW,
+    desired_of,
+    document,
+    secret_of,
+    service_of,
+    world_of,
+)
 
 
 @pytest.mark.parametrize(
@@ -24,12 +35,15 @@ from tests.support.builders import document, secret_of, service_of, world_of
     ],
 )
 def test_what_counts_as_a_test(fields, probed, state, is_tested):
-    swarm = world_of(document(1), [secret_of(1)], [service_of("api", "db_v1")]).swarm
+    world = world_of(document(1), [secret_of(1)], [service_of("api", "db_v1")])
+    swarm = world.swarm
     assert swarm.tasks
     swarm = replace(
         swarm,
         services=tuple(replace(service, **fields) for service in swarm.services),
         tasks=tuple(replace(task, state=state) for task in swarm.tasks),
     )
-    (version,) = swarm.versions
-    assert have_services_tested(version, [Probe(services=probed)], swarm) is is_tested
+    desired = replace(desired_of("api"), verify=(Probe(services=probed),))
+    context = Context(desired, replace(world, swarm=swarm), Memory(), NOW)
+    api = ServiceCondition(name="api", version=1, state=State.SYNCED, reason=Reason.UP_TO_DATE)
+    assert evidence_of(api, swarm.versions[0], None, context).has_tested is is_tested

@@ -1,5 +1,6 @@
 """The page and ``status NAME`` list the same marks, each with who, when and why."""
 
+from bridge.decide.status.stored_notes import stored_notes_of
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause
 from bridge.model.stored.refusals import ContentVerdict
@@ -11,7 +12,7 @@ from bridge.model.stored.requests import (
     RequestCommand,
 )
 from bridge.model.versions.labels import OPERATOR_REQUEST
-from bridge.report.status.one_secret import secret_details_json, stored_notes_of
+from bridge.report.status.one_secret import secret_details_json
 from tests.support.builders import (
     desired_of,
     document,

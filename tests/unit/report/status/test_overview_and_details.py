@@ -19,11 +19,11 @@ from bridge.model.stored.marks import BlockedRollout
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import BLOCKED, GOOD
+from bridge.model.versions.outcome import Version
 from bridge.report.next_step import step_sentences
 from bridge.report.status.messages import detail_lines
 from bridge.report.status.table import print_status
 from bridge.report.vault_status.advice import VaultUserAdviser
-from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.verdict import WaitGoal
 from tests.support.builders import (
     NOW,

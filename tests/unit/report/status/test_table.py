@@ -16,6 +16,7 @@ from bridge.report.status.one_secret import print_secret_details
 from bridge.report.status.origin import print_leader
 from bridge.report.status.table import print_status
 from bridge.report.terminal.rows import first_lines_that_fit
+from bridge.report.vault_status.explanation import UNTESTED
 from tests.support import page_scenes as scenes
 from tests.support.page_scenes import NOW, Scene
 
@@ -151,7 +152,7 @@ def test_all_versions_are_listed_whose_value_may_be_retired() -> None:
     assert lines(scene, 0)[-1] == (
         "Unused: a_v2, a_v3, b_v2, b_v3, c_v2, c_v3, d_v2, d_v3, e_v2, e_v3"
         " and 2 more (`status --json` lists all as `unused`)."
-        " You can revoke these values."
+        f" {UNTESTED}: test it before you revoke these values."
     )
 
 

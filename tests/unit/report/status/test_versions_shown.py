@@ -2,9 +2,9 @@
 
 import pytest
 
+from bridge.decide.status.standing import standing_of
 from bridge.model.swarm.service import UpdateState
 from bridge.model.versions.labels import FAILED, UNUSED
-from bridge.report.version_outcome import standing_of
 from tests.support.builders import (
     PATH_CREATED,
     desired_of,

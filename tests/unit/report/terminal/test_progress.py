@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from bridge.decide.status.progress import LiveProgress, updated_progress
 from bridge.model.cycle.conditions import LeaseCondition
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import State
@@ -9,8 +10,7 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, q
 from bridge.model.swarm.service import UpdateState
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import GOOD, ROLL
-from bridge.report.terminal.live_lines import live_lines, roll_line
-from bridge.report.terminal.progress import LiveProgress, unfinished_work_message, updated_progress
+from bridge.report.terminal.live_lines import live_lines, roll_line, unfinished_work_message
 from tests.support.builders import (
     NOW,
     reference,

@@ -3,7 +3,7 @@
 import csv
 import io
 import re
-from dataclasses import replace
+from dataclasses import asdict, replace
 
 import pytest
 from rich.console import Console
@@ -12,17 +12,16 @@ from bridge.cli.wait.follow import closing_lines
 from bridge.encode.console import TextConsole
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.reasons import Reason
+from bridge.model.versions.outcome import Version, VersionOutcome
 from bridge.report.vault_status import inventory, pages
 from bridge.report.vault_status.advice import RequestPath
 from bridge.report.vault_status.documents import (
     Index,
     RowPage,
     SecretRow,
-    Version,
     pack_as_string,
     parse_status_document,
 )
-from bridge.report.vault_status.outcome import outcomes_of_credentials
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, wait_verdicts
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
@@ -120,7 +119,8 @@ def test_waiting_for_a_request_never_shows_the_number_of_the_request(has_seen):
     path, request = str(KvPath("", "secret", "rotate")), Version(47, "2999-01-01T00:00:00Z")
     status = status_of(world, desired_of(secrets=[leased("api")]))
     status = replace(status, rotate_on=path, seen=request if has_seen else Version(46, created(1)))
-    status = replace(status, outcomes=tuple(outcomes_of_credentials(status, [status.seen])))
+    outcome = VersionOutcome(path=path, **asdict(status.seen), state="requested")
+    status = replace(status, outcomes=(outcome,))
     goal = WaitGoal(path, request, request, is_request=True)
     instance = instance_of(index=Index({path: ("db",)}, (), {}), secrets={"db": status})
     verdict = wait_verdicts(goal, instance)["db"]

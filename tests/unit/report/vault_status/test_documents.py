@@ -5,13 +5,8 @@ from dataclasses import asdict
 
 import pytest
 
-from bridge.report.vault_status.documents import (
-    FieldChanges,
-    FreedValue,
-    Index,
-    VersionOutcome,
-    parse_status_document,
-)
+from bridge.model.versions.outcome import FieldChanges, FreedValue, VersionOutcome
+from bridge.report.vault_status.documents import Index, parse_status_document
 
 OUTCOME = VersionOutcome(
     path="secret/db",

@@ -7,7 +7,7 @@ import pytest
 
 from bridge.model.reasons import Reason
 from bridge.model.text.times import parse_seconds, timestamp
-from bridge.report.vault_status.documents import Version, VersionOutcome
+from bridge.model.versions.outcome import Version, VersionOutcome
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
     WaitGoal,

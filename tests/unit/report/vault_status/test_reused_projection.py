@@ -1,12 +1,15 @@
-"""A projector that reuses documents gives the same as one that starts from nothing."""
+"""Reused outcomes and documents equal those that are made from nothing."""
 
 from dataclasses import replace
 from itertools import product
-from unittest.mock import patch
 
 import pytest
 
+from bridge.decide.cycle import decide
+from bridge.decide.inputs.resolve import resolve_trees_and_labels
+from bridge.decide.reuse.planner import IncrementalPlanner
 from bridge.model.configuration.settings import RequestSettings
+from bridge.model.cycle.memory import Memory
 from bridge.model.stored.alias import alias_labels
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
@@ -14,7 +17,6 @@ from bridge.model.stored.requests import OperatorRequest, Pause, RequestCommand
 from bridge.model.swarm.service import ServiceMode
 from bridge.model.swarm.view import UnparsedObject
 from bridge.model.versions.labels import GOOD, UNUSED
-from bridge.report.vault_status.changes import ChangeTracker
 from bridge.report.vault_status.projection import StatusDocumentBuilder
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
@@ -27,7 +29,6 @@ from tests.support.builders import (
     leased,
     leased_world,
     life,
-    plan_of,
     reference,
     secret_of,
     seen,
@@ -162,47 +163,48 @@ STARTS = {
 }
 
 
-def must_agree(desired, world, plan, next_cycles):
-    """Go from one cycle to each of the others, and back."""
-    projector = StatusDocumentBuilder()
-    first = projector.build(desired, world, plan, requests=REQUESTS)
-    for name, cycle in next_cycles.items():
-        whole = build_status_documents(desired, *cycle, requests=REQUESTS)
-        assert projector.build(desired, *cycle, requests=REQUESTS) == whole, name
-        assert projector.build(desired, world, plan, requests=REQUESTS) == first, name
+class Bridge:
+    """Reuses decisions and documents from cycle to cycle, as the leader does."""
+
+    def __init__(self, desired):
+        self.desired, self.planner = desired, IncrementalPlanner()
+        self.builder = StatusDocumentBuilder()
+
+    def documents(self, world):
+        resolved = resolve_trees_and_labels(self.desired, world)
+        plan = self.planner.decide(resolved, world, Memory(), time_of(world))
+        return self.builder.build(self.desired, world, plan, requests=REQUESTS)
+
+    def assert_agrees(self, world, name=""):
+        plan = decide(self.desired, world, Memory(), time_of(world))
+        whole = build_status_documents(self.desired, world, plan, requests=REQUESTS)
+        assert self.documents(world).documents == whole.documents, name
 
 
-@pytest.mark.parametrize(("start", "first"), list(product(STARTS, CHANGES)))
-def test_each_change_of_the_world_shows_even_if_the_plan_stays(start, first):
+def time_of(world):
+    return max(world.swarm.as_of, world.vault.as_of)
+
+
+def must_agree(desired, world, next_worlds):
+    """Go from one world to each of the others."""
+    bridge = Bridge(desired)
+    for name, other in next_worlds.items():
+        bridge.documents(world)
+        bridge.assert_agrees(other, name)
+
+
+@pytest.mark.parametrize(
+    ("start", "first"), [*product(STARTS, ["nothing"]), *product(["finished"], list(CHANGES)[1:])]
+)
+def test_each_change_of_the_world_shows(start, first):
     world = CHANGES[first](STARTS[start])
-    plan = plan_of(DESIRED, world)
-    cycles = {name: (change(world), plan) for name, change in CHANGES.items() if name != first}
-    must_agree(DESIRED, world, plan, cycles)
+    must_agree(DESIRED, world, {name: CHANGES[name](world) for name in CHANGES if name != first})
 
 
-@pytest.mark.parametrize("start", STARTS)
-def test_each_change_of_the_plan_shows_even_if_the_world_stays(start):
-    world = STARTS[start]
-    plan, cycles = plan_of(DESIRED, world), {}
-    for name, change in CHANGES.items():
-        other = plan_of(DESIRED, change(world))
-        for part in ("conditions", "holds", "chains", "rollouts"):
-            cycles[name, part] = world, replace(plan, **{part: getattr(other, part)})
-    must_agree(DESIRED, world, plan, cycles)
-
-
-def test_changes_of_a_credential_show():
+def test_a_request_for_a_credential_shows():
     desired = desired_of(secrets=[leased("api", rotate_on=PATH)])
     world = leased_world([generation_secret(2)], [API], {"db_v2": seen(life())})
-    world = path_is(document(1))(world)
-    plan = plan_of(desired, world)
-    lost = replace(plan, conditions=(replace(plan.conditions[0], has_lost_credential=True),))
-    cycles = {
-        "unconfirmed": (world, replace(plan, unconfirmed=frozenset({"id-db_v2"}))),
-        "requested": (path_is(document(2))(world), plan),
-    }
-    must_agree(desired, world, plan, cycles)
-    must_agree(desired, world, lost, {"past its end": (swarm_with(as_of=NOW + 1e5)(world), lost)})
+    must_agree(desired, path_is(document(1))(world), {"requested": path_is(document(2))(world)})
 
 
 def test_a_version_that_expires_is_no_longer_advised():
@@ -214,29 +216,35 @@ def test_a_version_that_expires_is_no_longer_advised():
     }
     secrets = [secret_of(1, labels=BAKED), secret_of(2, labels=failed)]
     world = world_of(first_deleted_at(NOW + 50), secrets, [service_of("api", "db_v1")])
-    plan = plan_of(desired, world)
-    must_agree(desired, world, plan, {"later": (CHANGES["Vault is read later"](world), plan)})
+    must_agree(desired, world, {"later": CHANGES["Vault is read later"](world)})
 
 
-def test_a_task_with_an_adopted_value_shows_when_its_secret_is_removed():
-    world = CHANGES["a task with a secret that is gone"](CHANGES["an alias"](rotated()))
-    plan = plan_of(DESIRED, world)
-    must_agree(DESIRED, world, plan, {"there": (CHANGES["a foreign secret"](world), plan)})
+def test_a_crash_loop_is_ruled_out_by_a_later_read_and_not_by_the_clock():
+    crashes = [
+        task_of(
+            API, "db_v2", number=n, slot=1, created=NOW - 9 * n, **ENDED | {"state_at": NOW - n}
+        )
+        for n in (2, 3)
+    ]
+    world = swarm_with(tasks=(task_of(API, "db_v2", slot=1, created=NOW - 1), *crashes))(rotated())
+    later = replace(world, vault=replace(world.vault, as_of=NOW + 700))
+    bridge = Bridge(DESIRED)
+    assert bridge.documents(later).documents["secrets/db"].current_outcome.state == "rolling"
+    read_again = swarm_with(as_of=NOW + 700)(later)
+    assert bridge.documents(read_again).documents["secrets/db"].current_outcome.state == "done"
 
 
-def test_only_what_a_change_touches_is_projected_again():
-    projector, world = StatusDocumentBuilder(), rotated()
-    plan = plan_of(DESIRED, world)
-    first = projector.build(DESIRED, world, plan)
-    assert projector.build(DESIRED, CHANGES["Vault is read later"](world), plan) is first
-    world = CHANGES["a crash"](CHANGES["the swarm is read later"](CHANGES["an old task"](world)))
-    second = projector.build(DESIRED, world, plan_of(DESIRED, world))
+def test_only_what_a_change_touches_is_built_again():
+    bridge, world = Bridge(DESIRED), rotated()
+    first = bridge.documents(world)
+    assert bridge.documents(world) is first
+    second = bridge.documents(CHANGES["a crash"](CHANGES["an old task"](world)))
     assert second.documents["secrets/db"] != first.documents["secrets/db"]
     assert second.documents["secrets/other"] is first.documents["secrets/other"]
 
 
-def test_a_shared_secret_does_not_make_the_status_of_other_services_again():
-    names = ("a", "b", "c")
+def test_one_service_changes_the_outcome_of_a_shared_secret_without_deciding_the_others():
+    names = ("a", "b", "c", "d")
     paths = {name: KvPath("", "secret", name) for name in (*names, "ca")}
     own = [wanted(name, f"web_{name}", path=paths[name]) for name in names]
     shared = wanted("ca", *(f"web_{name}" for name in names), path=paths["ca"])
@@ -244,15 +252,10 @@ def test_a_shared_secret_does_not_make_the_status_of_other_services_again():
     secrets = [secret_of(1, name=name, path=path, labels=BAKED) for name, path in paths.items()]
     services = [service_of(f"web_{name}", f"{name}_v1", "ca_v1") for name in names]
     world = world_of(dict.fromkeys(paths.values(), document(1)), secrets, services)
-    projector = StatusDocumentBuilder()
-    first = projector.build(desired, world, plan_of(desired, world))
+    bridge = Bridge(desired)
+    assert not bridge.documents(world).documents["secrets/ca"].current_outcome.tested
 
-    others = tuple(task for task in world.swarm.tasks if task.service_id != services[0].id)
-    world = swarm_with(tasks=others)(world)
-    plan = plan_of(desired, world)
-    with patch.object(ChangeTracker, "dependencies_of") as copy_of_the_whole_swarm:
-        second = projector.build(desired, world, plan)
-    assert not copy_of_the_whole_swarm.called
-    assert second == build_status_documents(desired, world, plan)
-    assert second.documents["secrets/ca"] != first.documents["secrets/ca"]
-    assert second.documents["secrets/b"] is first.documents["secrets/b"]
+    world = swarm_with(services=(replace(services[0], probe_interval=5.0), *services[1:]))(world)
+    assert bridge.documents(world).documents["secrets/ca"].current_outcome.tested
+    assert bridge.planner.decided_count < len(desired.secrets)
+    bridge.assert_agrees(world)

@@ -12,7 +12,8 @@ from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_la
 from bridge.model.stored.replaced import ReplacedVersion, write_replaced_versions
 from bridge.model.stored.requests import RotationRequest
 from bridge.model.versions.labels import REPLACES
-from bridge.report.vault_status.documents import Index, Version
+from bridge.model.versions.outcome import Version
+from bridge.report.vault_status.documents import Index
 from bridge.report.vault_status.inventory import RUNNING, InstanceListing, csv_of, print_listings
 from bridge.report.vault_status.pages import row_of
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, wait_verdicts

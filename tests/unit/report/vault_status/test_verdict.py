@@ -20,8 +20,7 @@ from bridge.model.stored.replaced import ContentOrigin
 from bridge.model.stored.requests import Pause
 from bridge.model.versions.documents import PathList, Unreadable
 from bridge.model.versions.labels import CONTENT_ORIGIN, GOOD, ROLL, SAME_BYTES, UNUSED
-from bridge.report.vault_status.documents import Version
-from bridge.report.vault_status.outcome import outcomes_of_writes
+from bridge.model.versions.outcome import Version
 from bridge.report.vault_status.verdict import (
     InstanceDocuments,
     WaitGoal,
@@ -200,7 +199,10 @@ def test_an_annotation_fits_and_begins_with_the_failure():
 def test_the_former_value_is_in_use_as_soon_as_vault_has_a_newer_one():
     world = swarm(RETIRED, BAKED, current=3)
     status = build_status_documents(DESIRED, world, plan_of(DESIRED, world)).documents["secrets/db"]
-    assert (status.complete.version, status.former) == (2, "in use")
+    assert ([outcome.state for outcome in status.outcomes], status.former) == (
+        ["rolling"],
+        "in use",
+    )
 
 
 def test_a_lease_id_that_vault_quotes_is_left_out():
@@ -370,10 +372,9 @@ def test_a_secret_without_services_makes_no_later_write_a_rotation():
         CONTENT_ORIGIN: ContentOrigin(2, created(2), rotated=True, through=4).write(),
         SAME_BYTES: "id-db_v2",
     }
-    status = status_of(swarm(RETIRED, BAKED, BAKED | since, BAKED | since, on=4))
-    status = replace(status, services=(), former="none")
-    (outcome,) = outcomes_of_writes(status, [Version(3, created(3))], {})
-    assert outcome.state == "unchanged"
+    secrets = swarm(RETIRED, BAKED, BAKED | since, BAKED | since, on=4).swarm.secrets
+    status = status_of(world_of(document(4), secrets), desired_of())
+    assert status.outcome_of(str(PATH), Version(3, created(3))).state == "unchanged"
 
 
 @pytest.mark.parametrize(("elsewhere", "result"), [(False, "held"), (True, "done")])

@@ -70,9 +70,13 @@ def moved_in(*, has_alias=True, **forgotten):
     return stack
 
 
+def freed_in(status):
+    return [value for outcome in status.outcomes for value in outcome.freed]
+
+
 def freed(stack):
     status = build_status_documents(stack.desired, stack.former, stack.plan).documents["secrets/db"]
-    return [value.name for value in status.freed]
+    return [value.name for value in freed_in(status)]
 
 
 def test_each_rotation_names_its_own_values_although_their_secrets_are_gone():
@@ -139,7 +143,7 @@ def test_a_rotation_of_an_earlier_release_names_what_became_unused_together():
 
 
 def test_a_number_that_vault_has_reused_is_not_offered():
-    (value,) = rotated(secret_of(2, labels=RETIRED, born="2026-01-01T00:00:00Z")).freed
+    (value,) = freed_in(rotated(secret_of(2, labels=RETIRED, born="2026-01-01T00:00:00Z")))
     assert (value.docker_secret, value.version) == ("db_v2", None)
     assert "version 2" not in value.name
 
@@ -150,7 +154,7 @@ def test_a_recorded_version_with_the_value_in_use_is_not_named():
     )
     labels = {REPLACES: recorded, SAME_BYTES: ADOPTED.id}
     status = rotated(ADOPTED, secret_of(2, labels=RETIRED), labels=labels)
-    assert [value.name for value in status.freed] == ["v2"]
+    assert [value.name for value in freed_in(status)] == ["v2"]
 
 
 def test_nothing_is_freed_while_another_swarm_is_behind():

@@ -15,7 +15,8 @@ from bridge.model.stored.requests import RotationRequest
 from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import KvDocument, KvVersion
 from bridge.model.versions.labels import CONTENT_ORIGIN, REQUESTS_AFTER, SAME_BYTES, UNUSED
-from bridge.report.vault_status.documents import Index, Version
+from bridge.model.versions.outcome import Version
+from bridge.report.vault_status.documents import Index
 from bridge.report.vault_status.verdict import WaitGoal, WaitResult, WaitVerdict, wait_verdicts
 from tests.support.builders import (
     NOW,

@@ -4,6 +4,7 @@ import json
 from dataclasses import replace
 
 from bridge.decide.next_cycle.remember import next_memory
+from bridge.decide.status.standing import standing_of
 from bridge.model.configuration.desired import Desired, Retain
 from bridge.model.cycle.actions import Annotate, RemoveSecret, RollService
 from bridge.model.cycle.memory import Memory
@@ -14,7 +15,6 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import RollRecord
 from bridge.model.swarm.service import Service, Task
 from bridge.model.versions.labels import GOOD, QUARANTINE, ROLL
-from bridge.report.version_outcome import standing_of
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,

@@ -42,7 +42,8 @@ class Day(Exiting):
     def awaits_freed_value(self):
         self.until(lambda: self.document().former == "unused", 80)
         document = self.document()
-        return document.replaced, [value.version for value in document.freed]
+        outcome = document.current_outcome
+        return outcome.former_version, [value.version for value in outcome.freed]
 
 
 def with_an_unconfirmed_typo(**settings):
@@ -145,7 +146,7 @@ def test_a_return_to_the_proved_value_frees_none():
     day.rotate("db1")
     day.declare(ServiceKind.WORKER)
     day.until(lambda: day.document().complete, 30)
-    assert (day.document().former, day.document().freed) == ("unchanged", ())
+    assert (day.document().former, day.document().current_outcome.freed) == ("unchanged", ())
 
 
 def test_the_default_rollback_skips_what_was_never_proved():

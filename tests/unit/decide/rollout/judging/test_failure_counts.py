@@ -64,7 +64,7 @@ def test_failed_tries_do_not_add_up_to_a_bake(history):
 
     shop.rotate("corrected")
     shop.until(lambda: shop.document().former == "unused", 90)
-    assert [value.version for value in shop.document().freed] == [1]
+    assert [value.version for value in shop.document().current_outcome.freed] == [1]
 
 
 def test_a_crash_between_deploys_erases_the_time_although_swarm_drops_its_task():

@@ -1,4 +1,4 @@
-"""Says what became of a mirrored version, for ``status``, the page, ``wait`` and ``list``.
+"""Says where a mirrored version stands, and why it is set aside.
 
 Say that `db_v2` fails on `api`, which returns to `db_v1`. The page says "v2 failed, rolled back",
 and ``wait`` says "v2 failed on api and was rolled back". Both word the same ``Setback``.
@@ -30,6 +30,7 @@ class Setback:
     cause: Literal["failed", "suspected", "set aside"]
     services: list[str]
     is_rolled_back: bool
+    is_on_removed_service: bool
 
 
 def setback_of(version: SecretVersion, swarm: SwarmView) -> Setback | None:
@@ -44,6 +45,7 @@ def setback_of(version: SecretVersion, swarm: SwarmView) -> Setback | None:
         cause=_cause_of_quarantine(version),
         services=sorted(swarm.service_by_id[id_].name for id_ in ids if id_ in swarm.service_by_id),
         is_rolled_back=have_left and VersionHistory(version).reached_a_service,
+        is_on_removed_service=swarm.failure_on_removed_service(version) is not None,
     )
 
 

@@ -1,32 +1,31 @@
 """Explains what a rotation still waits for and what to do, for a user without access to Docker."""
 
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
+from bridge.decide.context import Context
 from bridge.decide.rollout.situations.jobs import scaled_to_zero_message, steps_to_run_job
 from bridge.decide.status.advice import advice_steps_for
 from bridge.decide.versions.aliases import alias_removal_step, leftover_aliases
-from bridge.decide.versions.choose import unparsed_object_holds
 from bridge.decide.versions.use import (
     recent_failures_on,
     repeatedly_failing_tasks,
     services_with_untried_files,
     tasks_that_may_hide_crashes_on,
 )
-from bridge.model.advice.step import Shell, Step, Steps
-from bridge.model.advice.table import USUAL_STEPS
+from bridge.model.advice.step import Shell, Step
 from bridge.model.configuration.desired import DesiredSecret
-from bridge.model.cycle.conditions import Condition
+from bridge.model.cycle.conditions import Condition, Obstacle
 from bridge.model.reasons import Owner, Reason, State
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Task
+from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
 from bridge.model.swarm.service_kinds import (
     steps_to_declare_kind,
 )
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import timestamp
-from bridge.report.terminal.rows import abbreviated_list
 
 _STEPS_FOR_HAND_MADE_IN_USE = (
     Step(
@@ -38,21 +37,28 @@ _STEPS_FOR_HAND_MADE_IN_USE = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Obstacle:
-    """Something that a rotation waits for, such as a missing service or a node that is down.
+def obstacles_of(
+    condition: Condition,
+    secret: DesiredSecret | None,
+    current: SecretVersion | None,
+    needed: Sequence[SecretVersion],
+    context: Context,
+) -> Iterator[Obstacle]:
+    """Yield what a rotation waits for.
 
-    Attributes:
-        holds: Whether the obstacle lasts until the swarm's operators act.
-        steps: What to do to remove the obstacle.
+    Args:
+        current: The mirrored copy of Vault's current version, or the newest generation.
+        needed: The former versions that must stay valid although all tasks have the current one.
     """
+    yield from _service_obstacles(condition)
+    if current and secret and condition.state == State.SYNCED:
+        yield from _obstacles_from_zero_replicas(current, secret, context.swarm)
+        yield from filter(None, [condition.delivery.crash_loop])
+    if current and needed:
+        yield from _former_version_obstacles(current, needed, context)
 
-    text: str
-    steps: Steps = ()
-    holds: bool = field(default=False, kw_only=True)
 
-
-def service_obstacles(condition: Condition) -> Iterator[Obstacle]:
+def _service_obstacles(condition: Condition) -> Iterator[Obstacle]:
     """Yield an obstacle for each listed service that is missing, and each job not yet updated.
 
     A job is an obstacle only if it waits because an update would run it again.
@@ -69,39 +75,34 @@ def service_obstacles(condition: Condition) -> Iterator[Obstacle]:
             yield Obstacle(text, steps, holds=True)
 
 
-def notes_on_jobs_scaled_to_zero(condition: Condition, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield a note for each job that the bridge has scaled to 0.
-
-    Such a job does not delay the rotation, but somebody must start it again.
-    """
-    for job in filter(None, (swarm.service_by_name.get(s.name) for s in condition.services)):
-        if note := scaled_to_zero_message(job, swarm):
-            yield Obstacle(note, steps_to_run_job(job, swarm))
+def note_on_job_at_zero(job: Service, swarm: SwarmView) -> Obstacle | None:
+    """Return the note that the bridge has scaled a job to 0, which somebody must start again."""
+    note = scaled_to_zero_message(job, swarm)
+    return Obstacle(note, steps_to_run_job(job, swarm)) if note else None
 
 
-def notes_on_guessed_workers(complete: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield a note for each service that has ``complete`` and is only guessed to be a worker.
+def note_on_guessed_worker(service: Service) -> Obstacle | None:
+    """Return the warning for a service that is only guessed to be a worker.
 
     The tasks of such a service exit with 0. If the guess is wrong, those exits are failures. So the
     note asks the user to read the service's log before revoking anything. It does not delay the
     rotation.
     """
-    users = swarm.services_by_secret.get(complete.id, ())
-    guessed = (s for s in users if s.is_rolled_as_worker and s.configured_kind is None)
-    for name in sorted(service.name for service in guessed):
-        text = f"this rests on the guess that {name}, whose tasks exit with 0, is a worker"
-        check = Step(f"read the log of {name} before anything is revoked")
-        declare, alternative = steps_to_declare_kind(name)
-        yield Obstacle(text, (check, replace(declare, then=True), alternative))
+    if not service.is_rolled_as_worker or service.configured_kind is not None:
+        return None
+    text = f"this rests on the guess that {service.name}, whose tasks exit with 0, is a worker"
+    check = Step(f"read the log of {service.name} before anything is revoked")
+    declare, alternative = steps_to_declare_kind(service.name)
+    return Obstacle(text, (check, replace(declare, then=True), alternative))
 
 
-def obstacles_from_zero_replicas(
-    newest: SecretVersion, name: str, secret: DesiredSecret, swarm: SwarmView
+def _obstacles_from_zero_replicas(
+    newest: SecretVersion, secret: DesiredSecret, swarm: SwarmView
 ) -> Iterator[Obstacle]:
     """Yield the reasons why a rotation waits for services that have 0 replicas.
 
     Each of these services uses a file of the new version that no task has run with yet. The version
-    cannot become good until a task has run with that file. ``name`` is its name in messages.
+    cannot become good until a task has run with that file.
     """
     if newest.is_rollout_complete:
         return
@@ -111,51 +112,47 @@ def obstacles_from_zero_replicas(
     )
     at_zero = [service for service in untried if service and not service.desired_tasks]
     if jobs := [service.name for service in at_zero if service.is_job]:
-        yield Obstacle(f"{name} awaits the next run of {abbreviated_list(jobs)}", holds=True)
+        yield Obstacle(f"it awaits the next run of {abbreviated_list(jobs)}", holds=True)
     if names := [service.name for service in at_zero if not service.is_job]:
-        text = (
-            f"no task has run {name} for a whole bake, and {abbreviated_list(names)} is scaled to 0"
-        )
+        text = f"no task has run it for a whole bake, and {abbreviated_list(names)} is scaled to 0"
         yield Obstacle(text, (Step(f"scale {abbreviated_list(names)} up"),), holds=True)
 
 
-def crash_loop_obstacles(newest: SecretVersion, swarm: SwarmView) -> Iterator[Obstacle]:
-    """Yield why a rotation waits, if its tasks must stay up longer to rule out a crash loop.
+def crash_loop_obstacle(version: SecretVersion, context: Context) -> Obstacle | None:
+    """Return why the tasks on a version must stay up longer to rule out a crash loop, if they must.
 
-    Either the tasks did crash repeatedly, or Swarm's task history is too short to tell.
+    Either they did crash repeatedly, or Swarm's task history is too short to tell. A young task has
+    stayed up only until the swarm was read, so the clock alone ends no doubt about it.
     """
-    if tasks := list(repeatedly_failing_tasks(newest, swarm, swarm.as_of)):
+    swarm = context.swarm
+    users = swarm.services_by_secret.get(version.id, ())
+    all_tasks = (task for user in users for task in swarm.tasks_by_service.get(user.id, ()))
+    young_since = swarm.as_of - RECOVERY_PERIOD
+    has_young_task = any(max(task.created, task.state_at) >= young_since for task in all_tasks)
+    at = swarm.as_of if has_young_task else context.now  # the cycle has each health as of now
+    if tasks := list(repeatedly_failing_tasks(version, swarm, at)):
         names = _service_names(tasks, swarm)
         until = timestamp(max(task.state_at for task in tasks) + RECOVERY_PERIOD)
-        yield Obstacle(f"tasks of {names} crashed repeatedly, and must stay up until {until}")
-    elif tasks := list(tasks_that_may_hide_crashes_on(newest, swarm, swarm.as_of)):
+        return Obstacle(f"tasks of {names} crashed repeatedly, and must stay up until {until}")
+    if tasks := list(tasks_that_may_hide_crashes_on(version, swarm, at)):
         names = _service_names(tasks, swarm)
         until = timestamp(max(task.created for task in tasks) + RECOVERY_PERIOD)
-        yield Obstacle(
+        return Obstacle(
             f"a new task of {names} must stay up until {until}, since Swarm's task history does"
             " not show whether the one before it crashed"
         )
+    return None
 
 
 def _service_names(tasks: Sequence[Task], swarm: SwarmView) -> str:
     return abbreviated_list(sorted({swarm.service_by_id[task.service_id].name for task in tasks}))
 
 
-def former_version_obstacles(
-    complete: SecretVersion,
-    former: Sequence[SecretVersion],
-    swarm: SwarmView,
-    configured: Collection[str] = (),
+def _former_version_obstacles(
+    complete: SecretVersion, former: Sequence[SecretVersion], context: Context
 ) -> Iterator[Obstacle]:
-    """Yield why former versions are still needed, although all services run the new version.
-
-    Args:
-        complete: The new version.
-        configured: The names of the secrets whose aliases the bridge switches.
-    """
-    if swarm.has_unparsed_objects:
-        for hold in unparsed_object_holds(swarm):
-            yield Obstacle(hold.message, USUAL_STEPS[hold.reason])
+    """Yield why former versions are still needed, although all services run the new version."""
+    swarm = context.swarm
     tasks = (task for version in former for task in swarm.tasks_by_secret.get(version.id, ()))
     # The tasks of a node that was removed are orphaned in a moment.
     nodes = {swarm.node_names.get(task.node, task.node): task.node for task in tasks if task.lost}
@@ -166,28 +163,28 @@ def former_version_obstacles(
             Step("remove it", remove, when="it is switched off for good"),
         )
         yield Obstacle(f"tasks on the node {name}, which is down, may still use it", steps)
-    failures = [] if complete.leased else list(recent_failures_on(complete, swarm, swarm.as_of))
+    failures = [] if complete.leased else list(recent_failures_on(complete, swarm, context.now))
     if failures:
         names = _service_names(failures, swarm)
         until = timestamp(max(task.state_at for task in failures) + RECENT_FAILURE_SECONDS)
         yield Obstacle(f"a task of {names} has failed, so a rollback stays open until {until}")
-    yield from _obstacles_from_other_secrets(complete, former, swarm, configured)
+    yield from _obstacles_from_other_secrets(complete, former, context)
 
 
 def _obstacles_from_other_secrets(
     complete: SecretVersion,
     former: Sequence[SecretVersion],
-    swarm: SwarmView,
-    configured: Collection[str],
+    context: Context,
 ) -> Iterator[Obstacle]:
     """Yield obstacles for other secrets of the same Vault path that still use a former value."""
-    used = swarm.used_secret_ids
+    swarm, used = context.swarm, context.swarm.used_secret_ids
     shared = swarm.identities_in_use & {v.identity for v in former if v.id not in used}
     if not shared:
         return
     users = [v for v in swarm.versions if v.identity in shared and v.id in used]
     # Another instance has a configuration of its own.
-    behind = {v.secret for v in users if v.secret in configured or v.instance != complete.instance}
+    removed = context.unconfigured_versions
+    behind = {v.secret for v in users if v.secret not in removed or v.instance != complete.instance}
     if names := abbreviated_list(sorted(behind)):
         step = Step(f"take the next step that is listed for {names}", by=Owner.WRITER)
         yield Obstacle(f"the former value is still used through {names}, of the same path", (step,))

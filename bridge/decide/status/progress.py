@@ -16,7 +16,6 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
-from bridge.report.terminal.rows import abbreviated_list
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -304,32 +303,3 @@ def _replaced_credential_lines(conditions: Collection[Condition]) -> Iterator[st
         for lease in condition.leases:
             if lease.version != newest:
                 yield f"{condition.name}: former credential v{lease.version}: {lease.next}"
-
-
-def unfinished_work_message(progress: LiveProgress, why: str, *, planned: bool = False) -> str:
-    """Return the message of a command that exits before its rollouts have finished.
-
-    The message says which work continues without the command, and how to resume the rest.
-
-    Args:
-        why: Why the command exits, as a sentence.
-        planned: Whether the command was applying a saved plan that somebody has reviewed.
-    """
-    if progress.leader:
-        return (
-            f"{why} The bridge on {progress.leader} leads and continues: see `vault-bridge status`."
-        )
-    sentences = [why]
-    if progress.rolls:
-        sentences.append(
-            f"Swarm completes the update of {abbreviated_list(progress.rolls)}; if that fails, "
-            "the next `sync`"
-            " or `run` rolls it back."
-        )
-    if progress.turns:
-        verb = "keeps its" if len(progress.turns) == 1 else "keep their"
-        sentences.append(f"{abbreviated_list(progress.turns)} {verb} former version until then.")
-    next_step = "`vault-bridge sync` continues."
-    if planned:  # a plain `sync` would also apply changes that nobody reviewed
-        next_step = "Make a new plan for the rest: `vault-bridge plan --out FILE`."
-    return " ".join([*sentences, next_step])
