@@ -25,11 +25,15 @@ def variables_of(container: Mapping[str, Any]) -> dict[str, str]:
 
 
 def variable_digest(name: str, value: str) -> str:
-    """Return 16 bits that tell whether a service still has a variable.
+    """Return 16 bits of a variable's name and 8 of its value, which tell whether it is unchanged.
 
-    More would let a reader confirm guessed passwords. A collision only keeps a value in use.
+    More of the value would let a reader confirm guessed passwords. A collision only keeps a value
+    in use.
     """
-    return hashlib.sha256(f"{name}={value}".encode(errors="replace")).hexdigest()[:4]
+    of_name, of_value = (
+        hashlib.sha256(text.encode(errors="replace")).hexdigest() for text in (name, name + value)
+    )
+    return of_name[:4] + of_value[:2]
 
 
 def variable_digests(task_spec: Mapping[str, Any]) -> str:
