@@ -1,5 +1,14 @@
 """Splits a decision by secret and service, and says for how long each part may be reused.
 
+Deciding 1,000 secrets in every cycle is slow. So ``planner.py`` keeps each part of the last plan,
+and decides it again only if its input changes, or if time alone could change its result:
+
+- ``results_by_secret`` gives each secret's part, and ``service_deadlines`` each service's times.
+- A part has two times. At ``wake_at``, a cycle must run. From ``valid_until`` on, a cycle that runs
+  anyway must decide it again. ``NOT_REUSABLE`` means the very next cycle.
+- ``depends_on_whole_swarm`` names the decisions that cannot be split at all.
+- ``extend_result_to_all_services`` is for shared secrets, as follows.
+
 Services that share a secret form a group, which is decided together. Say that 1,000 services use
 `ca_bundle`: a change of any one would have all of them decided again. To avoid that, a secret with
 three or more services does not join them into one group while it is *at rest*. That means that it
@@ -58,8 +67,8 @@ class SecretResult:
         is_rolling: Whether any of its services is reported as rolling.
         wake_at: When the result may change without any event; infinity if never.
         valid_until: The time from which the secret must be decided again, even without a change.
-        is_synced_and_idle: Whether all its services have its newest version, which is good, and
-            nothing is due for it.
+        is_synced_and_idle: Whether it is at rest: all its services have its newest version, which
+            is good, and nothing is due for it.
     """
 
     condition: Condition | None = None
@@ -114,6 +123,7 @@ def results_by_secret(decided: PlanWithSteps) -> dict[str, SecretResult]:
     results = _split_plan_by_secret(decided)
     now = decided.context.now
     for name, at in _wakeup_times_by_secret(decided):
+        # A time that is exactly now needs no further cycle, but the next one may see it as past.
         if at > now:
             results[name].wake_at = min(results[name].wake_at, at)
         if at >= now:
@@ -131,7 +141,8 @@ def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
 
     The result is keyed by service name. Services whose decision never expires are left out.
     """
-    context, times = decided.context, {}
+    context = decided.context
+    by_service = {}
     for rollout in set(service_rollouts(decided)):
         wake_at = min((at for at in rollout.wake if at > context.now), default=inf)
         valid_until = NOT_REUSABLE
@@ -143,8 +154,8 @@ def service_deadlines(decided: PlanWithSteps) -> dict[str, ServiceDeadlines]:
                     deadlines += (start + RECOVERY_PERIOD, start + RECENT_FAILURE_SECONDS)
             valid_until = min((at for at in deadlines if at >= context.now), default=inf)
         if valid_until < inf:
-            times[rollout.service.name] = ServiceDeadlines(wake_at, valid_until)
-    return times
+            by_service[rollout.service.name] = ServiceDeadlines(wake_at, valid_until)
+    return by_service
 
 
 def extend_result_to_all_services(
@@ -264,12 +275,14 @@ def _secrets_to_decide_every_cycle(decided: PlanWithSteps) -> Iterator[str]:
         yield from (condition.name for condition in decided.plan.conditions)
     for target in decided.versions.targets:
         # Vault's answer is unusable or needs a second read, or a credential is being replaced.
-        valid = [v for v in target.all_versions if v.leased and not v.leased.gone_at]
-        if target.hold or target.unproven or target.urgent or len(valid) > 1:
+        unended = [v for v in target.all_versions if v.leased and not v.leased.gone_at]
+        if target.hold or target.unproven or target.urgent or len(unended) > 1:
             yield target.secret.name
+    # The credentials of a secret that has left the configuration are still renewed and revoked.
     for name, versions in context.unconfigured_versions.items():
         if any(version.leased for version in versions):
             yield name
+    # Names without a secret: a label or a tree asks for one in vain, or a tree's path is deleted.
     yield from (hold.secret for hold in context.unmet)
     yield from decided.plan.vault_errors.keys() & context.unconfigured_versions.keys()
 
@@ -286,20 +299,18 @@ def _secrets_with_pending_work(plan: Plan) -> Iterator[str]:
 
 
 def _may_reuse_service_decision(rollout: ServiceRollout, context: Context) -> bool:
-    status = rollout.status
-    if (
-        status.phase not in (Phase.IDLE, Phase.DEFERRED)
-        or rollout.is_in_progress
-        or rollout.counts_towards_limits
-    ):
-        return False
+    """Return whether only an event, or one of its deadlines, can change a service's decision."""
+    status, service = rollout.status, rollout.service
+    if status.phase not in (Phase.IDLE, Phase.DEFERRED) or rollout.is_in_progress:
+        return False  # its bake and its timeout are running
+    if rollout.counts_towards_limits:
+        return False  # it shares `max_in_flight` and `max_services` with other services
     if status.lacks_tasks or status.unhealthy or status.resting:
-        return False
+        return False  # how long a task is missing or failing counts, also between a worker's runs
     if rollout.wake_updater or rollout.observed.verification:
-        return False
-    if rollout.service.desired_tasks and candidate_version_ids(
-        rollout.service, context.swarm, context.instance
-    ):
-        return False  # the time for which it is watched counts
-    tasks = context.swarm.tasks_by_service.get(rollout.service.id, ())
+        return False  # Swarm's update hangs, or the service has a result of `verify`
+    if service.desired_tasks and candidate_version_ids(service, context.swarm, context.instance):
+        return False  # it has a version that is not good yet, so the time on that version counts
+    # A task on a node that is down counts only for a time.
+    tasks = context.swarm.tasks_by_service.get(service.id, ())
     return not any(task.lost for task in tasks)
