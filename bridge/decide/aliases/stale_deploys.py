@@ -27,6 +27,7 @@ from bridge.decide.rollout.binding.restored_files import (
     steps_when_deploys_remove_secret,
     why_service_gets_secret,
 )
+from bridge.decide.rollout.labels import drop_labels, put_label
 from bridge.decide.rollout.step import RolloutDecision
 from bridge.decide.services.retired import (
     HandMadeIdsByName,
@@ -229,8 +230,7 @@ def _drop_stale_deploy_labels(
     why = f"a later deploy of {service.name} {outcome}"
     for version in target.all_versions:
         if service.id in version.deploys:
-            label = frozenset({DEPLOY + service.id})
-            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=label)
+            yield drop_labels(version, [DEPLOY + service.id], why)
 
 
 def _was_stale_deploy_advice_followed(case: _ServiceSecret, deploy: StaleDeploy) -> bool:
@@ -350,8 +350,7 @@ def _record_stale_deploy_action(
     why = _stale_deploy_message(case, deploy)
     if deploy.rolled_back:
         why = f"{service.name}: {_rolled_back_release_message(deploy)}"
-    put = {DEPLOY + service.id: deploy.write()}
-    return Annotate.for_version(case.target.versions[0], reason=reason, why=why, put=put)
+    return put_label(case.target.versions[0], DEPLOY + service.id, deploy.write(), why, reason)
 
 
 def _rolled_back_release_message(deploy: StaleDeploy) -> str:

@@ -17,6 +17,7 @@ from bridge.decide.decision import (
     each_action_in_own_chain,
     merge_decisions,
 )
+from bridge.decide.rollout.labels import put_label
 from bridge.decide.rollout.outlook import is_advancing, obstacle_of
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.failed_release import failed_release_of
@@ -114,9 +115,9 @@ def _add_aliases_to_version_labels(target: SecretTarget, context: Context) -> It
     """
     for version in target.all_versions:
         if unrecorded := _aliases_missing_from_version_label(version, context.swarm):
-            put = {ALIASED: former_aliases_label(version.former_aliases, unrecorded)}
+            text = former_aliases_label(version.former_aliases, unrecorded)
             why = "it records the alias that holds it"
-            yield Annotate.for_version(version, reason=Reason.ALIAS_SWITCHING, why=why, put=put)
+            yield put_label(version, ALIASED, text, why, Reason.ALIAS_SWITCHING)
 
 
 def _holds_for_interrupted_rollouts(target: SecretTarget, context: Context) -> Iterator[Hold]:

@@ -19,6 +19,7 @@ from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.decision import EMPTY_DECISION, Decision, each_action_in_own_chain
+from bridge.decide.rollout.labels import drop_labels, put_label
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import may_be_in_crash_loop
@@ -240,11 +241,9 @@ def _end_late_doubts_of_removed_services(
         gone = ", ".join(sorted(label.services - users))
         why = f"its proof stands, since {gone} no longer has the secret"
         if names := label.services & users:
-            put = {UNCONFIRMED: replace(label, services=names).write()}
-            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+            yield put_label(version, UNCONFIRMED, replace(label, services=names).write(), why)
         else:
-            drop = frozenset({UNCONFIRMED})
-            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
+            yield drop_labels(version, [UNCONFIRMED], why)
 
 
 def _update_unconfirmed_label(
@@ -253,15 +252,15 @@ def _update_unconfirmed_label(
     names = services_blocking_confirmation(version, rollouts)
     label = version.unconfirmed or UnconfirmedServices(was_confirmed=version.is_rollout_complete)
     if names and names != label.services:
-        put = {UNCONFIRMED: replace(label, services=names).write()}
-        yield Annotate.for_version(
-            version, reason=Reason.KIND_UNKNOWN, why=unconfirmed_version_message(names), put=put
+        text = replace(label, services=names).write()
+        yield put_label(
+            version, UNCONFIRMED, text, unconfirmed_version_message(names), Reason.KIND_UNKNOWN
         )
     elif version.unconfirmed and not names:
         reason, why = Reason.SUPERSEDED, "no service of unknown kind withholds its confirmation"
         if version.is_rollout_complete and not label.was_confirmed:
             reason, why = Reason.CONVERGED, "it is good: every service works on it"
-        yield Annotate.for_version(version, reason=reason, why=why, drop=frozenset({UNCONFIRMED}))
+        yield drop_labels(version, [UNCONFIRMED], why, reason)
 
 
 def unconfirmed_version_message(names: frozenset[str]) -> str:

@@ -22,6 +22,7 @@ from bridge.decide.rollout.judging.records import (
     drop_obsolete_blocked_labels,
     drop_records_of_failed_versions_never_run,
 )
+from bridge.decide.rollout.labels import drop_labels
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.placement import is_untried_for_lack_of_node
 from bridge.decide.rollout.step import RolloutDecision
@@ -209,10 +210,7 @@ def drop_labels_of_completed_requests(
         r.is_treated_as_job or _has_wanted_version_and_no_open_rollout(r, target) for r in rollouts
     ):
         why = "what an operator asked for is done"
-        for version in commanded:
-            yield Annotate.for_version(
-                version, reason=Reason.SUPERSEDED, why=why, drop=frozenset({OPERATOR_REQUEST})
-            )
+        yield from (drop_labels(version, [OPERATOR_REQUEST], why) for version in commanded)
 
 
 def _has_wanted_version_and_no_open_rollout(rollout: ServiceRollout, target: SecretTarget) -> bool:

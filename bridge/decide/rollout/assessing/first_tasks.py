@@ -11,6 +11,7 @@ A job's failure counts against a version only if the job uses a file that no ser
 from collections.abc import Iterator, Sequence
 
 from bridge.decide.context import Context
+from bridge.decide.rollout.labels import put_label
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
 from bridge.decide.versions.target import SecretTarget
@@ -70,8 +71,9 @@ def quarantine_on_first_task_failure(
                 tries=RetriesWithoutVerdict(template_hash=service.template_hash, at=at),
             )
             why = f"set aside for {service.name}: {failure}"
-            put = {quarantine_label_name(service.id): mark.write()}
-            yield Annotate.for_version(version, reason=Reason.ROLL_FAILED, why=why, put=put)
+            yield put_label(
+                version, quarantine_label_name(service.id), mark.write(), why, Reason.ROLL_FAILED
+            )
 
 
 def _has_rollback_target(rollout: ServiceRollout, version: SecretVersion) -> bool:
@@ -209,5 +211,4 @@ def quarantine_failed_alias_version(
                 QuarantineCause.FAILURE, timestamp(context.now), next(iter(failures.values()))
             )
             why = f"set aside for all services, since the alias must leave it: {mark.why}"
-            put = {quarantine_label_name(): mark.write()}
-            yield Annotate.for_version(version, reason=Reason.ROLL_FAILED, why=why, put=put)
+            yield put_label(version, quarantine_label_name(), mark.write(), why, Reason.ROLL_FAILED)

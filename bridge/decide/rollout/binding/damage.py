@@ -9,13 +9,13 @@ from dataclasses import replace
 from enum import Enum, auto
 
 from bridge.decide.context import Context
+from bridge.decide.rollout.labels import drop_labels_of_services, put_label
 from bridge.decide.services.files import ServiceFiles
 from bridge.decide.services.retired import is_retired, last_rollout_version_and_time
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, is_usable
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.rollout import ROLLED_BACK
-from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Reference, Service
 from bridge.model.swarm.view import SwarmView
@@ -207,12 +207,11 @@ def record_operator_rollbacks(target: SecretTarget, context: Context) -> Iterato
                 version, service.id, swarm
             ):
                 why = f"an operator rolled {service.name} back to it"
-                put = {CHOSEN + service.id: timestamp(context.now)}
-                yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, put=put)
+                yield put_label(version, CHOSEN + service.id, timestamp(context.now), why)
         labelled = (
             id_ for id_ in version.about if _has_operator_rollback_label(version, id_, swarm)
         )
         services = filter(None, map(swarm.service_by_id.get, labelled))
-        if drop := frozenset(CHOSEN + s.id for s in services if version.id not in s.secret_ids):
-            why = "a service that an operator rolled back to it has moved on"
-            yield Annotate.for_version(version, reason=Reason.SUPERSEDED, why=why, drop=drop)
+        left = (service.id for service in services if version.id not in service.secret_ids)
+        why = "a service that an operator rolled back to it has moved on"
+        yield from drop_labels_of_services(version, CHOSEN, left, why)

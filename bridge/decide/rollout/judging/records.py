@@ -15,7 +15,7 @@ from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.binding.rollback import References
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.recovery import highest_retry_count, is_retry_without_verdict
-from bridge.decide.rollout.labels import drop_labels, put_label
+from bridge.decide.rollout.labels import drop_labels, drop_labels_of_services, put_label
 from bridge.decide.rollout.service import Assessment, ServiceRollout
 from bridge.decide.rollout.situations.availability import (
     label_saying_service_was_up,
@@ -522,17 +522,11 @@ def drop_abandoned_rollout_records(
     if context.swarm.has_unparsed_objects:
         return  # an unreadable service may still need its record
     for version in target.all_versions:
-        abandoned = {id_ for id_, record in version.records.items() if not record.done}
-        if not abandoned:
-            continue
-        for rollout in rollouts:
-            binding = rollout.bindings[target.secret.name]
-            is_repair = (binding.is_repair or binding.may_end_outage) and binding.wanted == version
-            if is_repair or _needs_rollout_record(rollout.service, version, target):
-                abandoned.discard(rollout.service.id)
-        if drop := frozenset(ROLL + service_id for service_id in abandoned):
+        if open_ids := {id_ for id_, record in version.records.items() if not record.done}:
+            bindings = (rollout.bindings[version.secret] for rollout in rollouts)
+            needed = {b.service.id for b in bindings if _needs_rollout_record(b, version)}
             why = "the records of its abandoned rollouts are removed"
-            yield drop_labels(version, drop, why)
+            yield from drop_labels_of_services(version, ROLL, open_ids - needed, why)
 
 
 def drop_records_of_failed_versions_never_run(
@@ -547,20 +541,21 @@ def drop_records_of_failed_versions_never_run(
             continue
         services = (rollout.service for rollout in rollouts if not rollout.service.is_inconsistent)
         left = (service.id for service in services if version.id not in service.secret_ids)
-        if drop := frozenset(
-            ROLL + id_ for id_ in left if version.is_unproved_for_lack_of_tasks(id_)
-        ):
-            why = "the services without tasks have left it"
-            yield drop_labels(version, drop, why)
+        untried = filter(version.is_unproved_for_lack_of_tasks, left)
+        yield from drop_labels_of_services(
+            version, ROLL, untried, "the services without tasks have left it"
+        )
 
 
-def _needs_rollout_record(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
+def _needs_rollout_record(binding: Binding, version: SecretVersion) -> bool:
     """Return whether a service still needs its open rollout record on a version.
 
     The record is needed while the service has the version or should get it. It is also needed while
     Swarm may roll back to the version, because the bridge reads the record to judge that rollback.
     """
-    if service.is_inconsistent or version.id in service.secret_ids:
+    service, target = binding.service, binding.target
+    is_repair = (binding.is_repair or binding.may_end_outage) and binding.wanted == version
+    if is_repair or service.is_inconsistent or version.id in service.secret_ids:
         return True
     is_open = any(
         v.open_rollout_record(service.id) for v in target.all_versions if v.id in service.secret_ids
@@ -584,10 +579,8 @@ def drop_obsolete_blocked_labels(
         needed = {
             r.service.id for r in rollouts if _needs_blocked_label(r.service, version, target)
         }
-        obsolete = version.blocks.keys() - needed
-        if drop := frozenset(BLOCKED + service_id for service_id in obsolete):
-            why = "the records of its former blocked rollouts are removed"
-            yield drop_labels(version, drop, why)
+        why = "the records of its former blocked rollouts are removed"
+        yield from drop_labels_of_services(version, BLOCKED, version.blocks.keys() - needed, why)
 
 
 def _needs_blocked_label(service: Service, version: SecretVersion, target: SecretTarget) -> bool:
