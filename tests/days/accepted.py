@@ -22,6 +22,18 @@ class Accepted(NamedTuple):
     applies: Callable[[Record], bool]
     prices: dict[str, float]
 
+    @property
+    def name(self):
+        return self.applies.__name__.strip("_").replace("_", " ")
+
+
+def _a_neighbour_stays_broken(record):
+    return record.row.neighbour == "broken"
+
+
+def _deploys_must_stop(record):
+    return "no deploys" in record.followed
+
 
 def _all_work_when_helped(record):
     names = (name for name in record.seconds if name != "broken")
@@ -129,7 +141,7 @@ def _deploys_keep_a_service_down(record):
 ACCEPTED = (
     Accepted(
         "A neighbour with the same secret stays broken, and may still need the former value.",
-        lambda record: record.row.neighbour == "broken",
+        _a_neighbour_stays_broken,
         {"an end": OPERATOR},
     ),
     Accepted(
@@ -155,7 +167,7 @@ ACCEPTED = (
     ),
     Accepted(
         "Deploys let no task come up, and the alias would give the untried value to others.",
-        lambda record: "no deploys" in record.followed,
+        _deploys_must_stop,
         {"an end": OPERATOR, "no harm": OPERATOR},
     ),
     Accepted(
@@ -237,13 +249,22 @@ def binds(promise, row):
     return promise in BINDS_EVERY_ROW or row.faults <= 1 or row in NAMED
 
 
-def is_accepted(breach, record):
-    prices = [case.prices for case in ACCEPTED if case.applies(record)]
-    prices.append(PRICES.get(record.row, {}))
-    return any(breach.seconds <= each.get(breach.promise, -inf) for each in prices)
+def excuse_for(breach, record):
+    """Return the name of the first excuse that covers a breach; None if it fails the row."""
+    prices = {case.name: case.prices for case in ACCEPTED if case.applies(record)}
+    prices["a named case"] = PRICES.get(record.row, {})
+    for name, price in prices.items():
+        if breach.seconds <= price.get(breach.promise, -inf):
+            return name
+    return None if binds(breach.promise, record.row) else "several faults"
 
 
 def unaccepted(record):
     """Return the breaches that fail a row."""
-    binding = (breach for breach in breaches(record) if binds(breach.promise, record.row))
-    return [breach for breach in binding if not is_accepted(breach, record)]
+    return [breach for breach in breaches(record) if excuse_for(breach, record) is None]
+
+
+def excuses_of(record):
+    """Return the kinds of excuse that a row needs, each as the excuse and the broken promise."""
+    excuses = ((excuse_for(breach, record), breach.promise) for breach in breaches(record))
+    return {(excuse, promise) for excuse, promise in excuses if excuse}

@@ -1,11 +1,12 @@
-"""The rows that cover all pairs of values."""
+"""The rows that cover all pairs of values, and the fixed random days."""
 
 from itertools import islice
 
 import pytest
 
-from tests.days.accepted import ACCEPTED, BINDS_EVERY_ROW, unaccepted
+from tests.days.accepted import ACCEPTED, BINDS_EVERY_ROW, excuses_of, unaccepted
 from tests.days.cases import PRICES
+from tests.days.ceilings import COUNT, SEED, exceeded
 from tests.days.day import play
 from tests.days.expected import assert_no_breach, marked
 from tests.days.rows import Row, covering_all_pairs, drawn, pairs_in
@@ -17,6 +18,16 @@ PAIRS = covering_all_pairs()
 def test_a_row_keeps_the_promises(name):
     record = play(Row.named(name))
     assert_no_breach(unaccepted(record), record)
+
+
+@pytest.mark.timeout(1800)
+def test_the_fixed_days_need_no_more_excuses_than_their_ceilings():
+    excuses = {}
+    for row in islice(drawn(SEED), COUNT):
+        record = play(row)
+        assert_no_breach(unaccepted(record), record)
+        excuses[str(row)] = excuses_of(record)
+    assert not exceeded(excuses), "\n".join(exceeded(excuses))
 
 
 def test_the_rows_cover_all_pairs():

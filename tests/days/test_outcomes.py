@@ -5,6 +5,8 @@ import json
 import pytest
 
 from tests.days.__main__ import main
+from tests.days.accepted import excuses_of
+from tests.days.ceilings import CEILINGS, exceeded
 from tests.days.day import play
 from tests.days.outcomes import outcome_of, result_of, summary
 from tests.days.record import Record, Second, Task, Update
@@ -39,6 +41,17 @@ UPDATE = Update(90, "api", ("db1",), ("db2",))
 )
 def test_the_result_depends_on_the_promises_that_bind_a_row(name, facts, result):
     assert result_of(record_of(name, **facts)) == result
+
+
+@pytest.mark.parametrize(
+    ("name", "excuse"), [("broken", "a neighbour stays broken"), ("revoked,kill", "several faults")]
+)
+def test_one_row_too_many_exceeds_a_ceiling(name, excuse):
+    excuses = excuses_of(record_of(name, ended_at=101))
+    assert excuses == {(excuse, "an end")}
+    allowed = {f"row{number}": excuses for number in range(CEILINGS[excuse, "an end"])}
+    assert not exceeded(allowed)
+    assert len(exceeded(allowed | {name: excuses})) == 1
 
 
 def test_the_summary_counts_by_the_number_of_faults():
