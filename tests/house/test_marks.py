@@ -21,6 +21,7 @@ READERS = {
     "rollout/admitting/admission.py",
     "rollout/assessing/set_aside.py",
     "rollout/situations/undone.py",
+    "rollout/service.py",
     "rollout/judging/records.py",
     "rollout/judging/reverted.py",
     "rollout/judging/review.py",

@@ -24,7 +24,7 @@ def obstacle_of(rollout: ServiceRollout, secret: str) -> Fault | Hold | None:
     binding = rollout.bindings[secret]
     if rollout.update and secret in rollout.ready_names:
         return None
-    hold = next((hold for hold in rollout.change_holds if hold.secret == secret), None)
+    hold = next(iter(rollout.change_holds_by_secret.get(secret, ())), None)
     failure = _failure_of(rollout, binding)
     if failure and (hold is None or may_be_down_during_hold(rollout, hold)):
         return failure  # unless it is up again, and only its next change is held

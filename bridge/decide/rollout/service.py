@@ -1,10 +1,12 @@
 """What one decision knows about a service: its ``Assessment``, and then its ``ServiceRollout``.
 
 Both are frozen, and neither has a finding. A rule reads one of them, and returns what it concludes.
+Whatever is asked once for each secret is cached, since a service may have hundreds.
 """
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Self
 
 from bridge.decide.context import Context
@@ -16,6 +18,7 @@ from bridge.model.cycle.actions import Annotate, RollService, WakeUpdater
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason
+from bridge.model.stored.marks import BlockedRollout
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.health import Health
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, Service, Task
@@ -211,10 +214,31 @@ class Assessment:
         """The time at which the service's latest update will have taken ``rollout.timeout``."""
         return update_overdue_at(self.service, self.context)
 
+    @cached_property
+    def latest_block(self) -> tuple[SecretVersion, BlockedRollout] | None:
+        """The latest version whose new tasks could not start, with its ``blocked`` label."""
+        blocks = [
+            (version, mark)
+            for binding in self.bindings.values()
+            for version in binding.target.versions
+            if (mark := version.blocks.get(self.service.id))
+        ]
+        return max(blocks, key=lambda pair: (pair[1].at, pair[1].again), default=None)
+
+    @cached_property
+    def faults_by_secret(self) -> Mapping[str, tuple[Fault, ...]]:
+        """The faults of each secret that has any."""
+        return group_by_key((fault.secret, fault) for fault in self.faults)
+
+    @cached_property
+    def rollout_holds_by_secret(self) -> Mapping[str, tuple[Hold, ...]]:
+        """The ``rollout_holds`` of each secret that has any."""
+        return group_by_key((hold.secret, hold) for hold in self.rollout_holds)
+
     def obstacles_to(self, secret: str) -> list[Fault | Hold]:
         """Return the holds on a secret's rollout that need an operator, and then its faults."""
-        holds = [hold for hold in self.rollout_holds if hold.secret == secret and not hold.waits]
-        return [*holds, *(fault for fault in self.faults if fault.secret == secret)]
+        holds = [hold for hold in self.rollout_holds_by_secret.get(secret, ()) if not hold.waits]
+        return [*holds, *self.faults_by_secret.get(secret, ())]
 
     def has_yet_to_prove(self, version: SecretVersion) -> bool:
         """Return whether a version is a candidate, and its rollout to the service unfinished."""
@@ -270,12 +294,12 @@ class ServiceRollout(Assessment):
     update: RollService | None = None
     down_since: float | None = None
 
-    @property
-    def ready_names(self) -> set[str]:
+    @cached_property
+    def ready_names(self) -> frozenset[str]:
         """The names of the secrets that the next update changes."""
-        return {binding.name for binding in self.ready}
+        return frozenset(binding.name for binding in self.ready)
 
-    @property
+    @cached_property
     def rolls_back(self) -> bool:
         """Whether the next update is a rollback."""
         return any(binding.is_rollback for binding in self.ready)
@@ -285,15 +309,20 @@ class ServiceRollout(Assessment):
         """All holds of the service, in the order in which they were decided."""
         return self.rollout_holds + self.change_holds
 
-    @property
+    @cached_property
     def unchanged_bindings(self) -> list[Binding]:
         """The secrets that the next update leaves as they are."""
-        ready = self.ready_names
-        return [binding for name, binding in self.bindings.items() if name not in ready]
+        return [b for name, b in self.bindings.items() if name not in self.ready_names]
+
+    @cached_property
+    def change_holds_by_secret(self) -> Mapping[str, tuple[Hold, ...]]:
+        """The ``change_holds`` of each secret that has any."""
+        return group_by_key((hold.secret, hold) for hold in self.change_holds)
 
     def latest_hold_of(self, secret: str) -> Hold | None:
         """Return the hold that was decided last for one of the service's secrets."""
-        return next((hold for hold in reversed(self.holds) if hold.secret == secret), None)
+        holds = self.change_holds_by_secret.get(secret) or self.rollout_holds_by_secret.get(secret)
+        return holds[-1] if holds else None
 
     @property
     def decision(self) -> Decision:

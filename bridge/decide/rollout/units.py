@@ -120,7 +120,7 @@ def without_turns_within_units(rollout: ServiceRollout, holds: Iterable[Hold]) -
     """Return the holds, except those that make a change take its turn after part of its unit."""
     holds = list(holds)
     turns = [hold for hold in holds if hold.reason in (Reason.WAITING_FOR_TURN, Reason.TRIED_ALONE)]
-    going = rollout.ready_names - {hold.secret for hold in holds}
+    going = set(rollout.ready_names) - {hold.secret for hold in holds}
     if turns and going:
         going = _tied_to(going, _ties_of_due_versions(rollout))
     return [hold for hold in holds if hold not in turns or hold.secret not in going]

@@ -9,7 +9,7 @@ rules then choose among the changes that passed, because one update carries them
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import fields, replace
 from functools import partial
 from math import inf
 
@@ -50,6 +50,8 @@ MAX_WAIT_FOR_NEW_VERSION = 60.0
 # seconds that a newer version waits for a first task on the one in flight
 MAX_WAIT_FOR_FIRST_TASK = 30.0
 
+_FACTS = tuple(field.name for field in fields(Assessment))
+
 _OTHER_SECRET_FIRST_MESSAGE = "waits until the service has tried another secret's version"  # noqa: S105 a message, not a value
 
 
@@ -72,7 +74,9 @@ def admit_changes(
     )
     rollouts = (
         ServiceRollout(
-            **vars(each), ready=_due_changes(each), counts_towards_limits=each in unapproved
+            **{name: getattr(each, name) for name in _FACTS},
+            ready=_due_changes(each),
+            counts_towards_limits=each in unapproved,
         )
         for each in assessments
     )

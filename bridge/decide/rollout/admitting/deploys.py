@@ -101,7 +101,7 @@ def _does_service_delay_alias_switch(
         return False
     if binding.wanted == aliases.due and not binding.on_alias:
         return False  # the switch needs neither its proof nor its update
-    reasons = [hold.reason for hold in rollout.change_holds if hold.secret == name]
+    reasons = [hold.reason for hold in rollout.change_holds_by_secret.get(name, ())]
     reasons += (obstacle.reason for obstacle in rollout.obstacles_to(name))
     cannot_start = any(reason.family == ReasonFamily.BLOCKED for reason in reasons)
     if cannot_start or is_restart_held(rollout, binding):

@@ -15,7 +15,6 @@ from bridge.decide.rollout.judging import recovery
 from bridge.decide.rollout.judging.records import (
     hash_of_task_start_conditions,
     is_retry_after_failed_task_start,
-    latest_blocked_rollout,
 )
 from bridge.decide.rollout.service import (
     Assessment,
@@ -398,10 +397,9 @@ def _hold_retry_after_failed_start(rollout: Assessment, binding: Binding) -> Hol
     The retry needs a timer, because Swarm sends no event when the cause is gone, for example when
     an image registry is reachable again.
     """
-    latest = latest_blocked_rollout(rollout)
-    if latest is None or not is_retry_after_failed_task_start(binding):
+    if rollout.latest_block is None or not is_retry_after_failed_task_start(binding):
         return None
-    version, block = latest
+    version, block = rollout.latest_block
     service = binding.service
     if block.again:
         return None  # the retry has begun

@@ -117,6 +117,6 @@ def _fault_of_outdated_tasks(rollout: Assessment, version: SecretVersion) -> Ite
 
 def failures_of(rollout: Assessment, binding: Binding) -> Iterator[Fault]:
     """Yield the failures of the service's tasks that may be due to one of its secrets."""
-    yield from (f for f in rollout.faults if f.secret == binding.name and f.is_failure)
+    yield from (f for f in rollout.faults_by_secret.get(binding.name, ()) if f.is_failure)
     if rollout.failure and may_cause_failure(rollout, binding):
         yield Fault(binding.name, Reason.SERVICE_UNHEALTHY, rollout.failure)

@@ -281,7 +281,7 @@ def _idle_phase(rollout: Assessment, *, is_baking: bool) -> Phase:
         return Phase.FAILED  # it must leave a version, and has no rollback target
     if is_baking:
         return Phase.BAKING  # on a candidate that a stack deploy gave it
-    if any(binding.swap for binding in bindings) and records.latest_blocked_rollout(rollout):
+    if any(binding.swap for binding in bindings) and rollout.latest_block:
         return Phase.BLOCKED  # it waits for the retry
     return Phase.IDLE
 
@@ -372,7 +372,7 @@ def _assess_without_rollback_target(rollout: Assessment, changes: _Changes) -> A
     if status.lacks_tasks:
         # The service is down for its other secrets too.
         message = f"its tasks fail on {changes[0].version.docker_name}"
-        others = (v.secret for v in rollout.versions if v.secret not in _names(changes))
+        others = sorted({version.secret for version in rollout.versions} - _names(changes))
         rollout = rollout.concluding(Fault(n, Reason.SERVICE_UNHEALTHY, message) for n in others)
     return _in_phase(rollout, Phase.FAILED, in_flight=_is_leaving_quarantined_version(rollout))
 
@@ -491,7 +491,7 @@ def _block_rollout(
             Fault(n, hindrance.reason, hindrance.why, is_failure=False) for n in sorted(others)
         )
 
-    blocked, block = records.latest_blocked_rollout(rollout) or (None, None)
+    blocked, block = rollout.latest_block or (None, None)
     for change in changes:
         yield rollout.bindings[change.secret].make_hold(hindrance.reason, hindrance.why)
         if block and blocked != change.version and not block.again:

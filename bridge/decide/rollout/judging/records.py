@@ -73,11 +73,11 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
         if failed_release_of(rollout):
             record = replace(record, unhealthy=True)  # even if all tasks are up just now
         put = {ROLL + service.id: record.write(), **label_saying_service_was_up(rollout, binding)}
-        if (latest := latest_blocked_rollout(rollout)) and is_retry_after_failed_task_start(
-            binding
-        ):
+        if rollout.latest_block and is_retry_after_failed_task_start(binding):
             # This update is the retry. The mark keeps the count of tries, so the backoff grows.
-            retry = replace(latest[1], at=at, fingerprint="", is_rollback=False, again=True)
+            retry = replace(
+                rollout.latest_block[1], at=at, fingerprint="", is_rollback=False, again=True
+            )
             put[BLOCKED + service.id] = retry.write()
         if binding.alone:
             why = "its failure may have had another cause, so it is tried alone"
@@ -445,7 +445,7 @@ def label_that_tasks_cannot_start(
     if existing and existing.reason == cause.reason and (is_rollback or not existing.is_rollback):
         # Already marked. If the label says to stay, getting tasks later causes no rollback.
         return
-    _, latest = latest_blocked_rollout(rollout) or (None, None)
+    _, latest = rollout.latest_block or (None, None)
     next_try = latest.tries + 1 if latest else 1
     mark = BlockedRollout(
         reason=cause.reason,
@@ -462,20 +462,6 @@ def label_that_tasks_cannot_start(
     if version.id not in service.secret_ids:
         drop |= {ROLL + service.id}  # Swarm has rolled it back, and that must not be judged twice
     yield Annotate.for_version(version, reason=cause.reason, why=why, put=put, drop=drop)
-
-
-def latest_blocked_rollout(rollout: Assessment) -> tuple[SecretVersion, BlockedRollout] | None:
-    """Return the service's latest rollout whose tasks could not start; None if there is none.
-
-    The result is the version, and the content of its ``blocked`` label.
-    """
-    blocks = [
-        (version, mark)
-        for binding in rollout.bindings.values()
-        for version in binding.target.versions
-        if (mark := version.blocks.get(rollout.service.id))
-    ]
-    return max(blocks, key=lambda pair: (pair[1].at, pair[1].again), default=None)
 
 
 def hash_of_task_start_conditions(rollout: Assessment) -> str:

@@ -100,13 +100,12 @@ def _on_spec(binding: Binding) -> _Findings:
 
 
 def _on_faults(rollout: ServiceRollout, binding: Binding) -> _Findings:
-    for fault in rollout.faults:
-        if fault.secret == binding.name:
-            yield _on_fault(rollout, binding, fault)
+    for fault in rollout.faults_by_secret.get(binding.name, ()):
+        yield _on_fault(rollout, binding, fault)
     if rollout.failure and binding.current:
         yield _on_failing_service(rollout, binding, rollout.failure)
-    for hold in rollout.rollout_holds:
-        if hold.secret == binding.name and hold.reason != Reason.SET_ASIDE:
+    for hold in rollout.rollout_holds_by_secret.get(binding.name, ()):
+        if hold.reason != Reason.SET_ASIDE:
             yield hold.as_finding(Rank.ROLLOUT_HELD)
 
 
@@ -199,7 +198,7 @@ def _on_change(
         verb = "it is being rolled back" if rollout.rolls_back else "it is being rolled"
         message = f"{verb} to {binding.swap.new_docker_names or f'a spec without {binding.name}'}"
         yield _finding(binding, Rank.UPDATE_SENT, State.ROLLING, rollout.update.reason, message)
-    for hold in (hold for hold in rollout.change_holds if hold.secret == binding.name):
+    for hold in rollout.change_holds_by_secret.get(binding.name, ()):
         is_down = may_be_down_during_hold(rollout, hold)
         yield hold.as_finding(Rank.CHANGE_HELD_WHILE_DOWN if is_down else Rank.CHANGE_HELD)
         if is_down and failure and rollout.service.is_job and not hold.waits:
@@ -287,7 +286,9 @@ def _on_quarantine(
     if rollout.service.is_inconsistent and (mark or binding.swap):
         return  # `rollback --wait` would take the finding for success, and the tasks are unknown
     holds = [
-        h for h in rollout.rollout_holds if (h.secret, h.reason) == (binding.name, Reason.SET_ASIDE)
+        h
+        for h in rollout.rollout_holds_by_secret.get(binding.name, ())
+        if h.reason == Reason.SET_ASIDE
     ]
     yield from (hold.as_finding(Rank.SET_ASIDE) for hold in holds)
     if mark is None or failure is None:
