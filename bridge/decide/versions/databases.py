@@ -23,6 +23,7 @@ from bridge.model.stored.same_content import replaced_fields, versions_with_othe
 from bridge.model.stored.secret_version import SecretVersion, by_order
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView, group_by_key
+from bridge.model.text.times import parse_seconds
 from bridge.model.versions.labels import DATABASES
 from bridge.model.versions.source import Source
 
@@ -108,7 +109,7 @@ def seems_database(service: Service, swarm: SwarmView) -> bool:
 def database_values(desired: Desired, swarm: SwarmView) -> Mapping[Source, Sequence[DatabaseValue]]:
     """Return what the databases were set up with, by the path in Vault."""
     databases = {
-        service.name: service
+        service.name
         for service in swarm.services
         if seems_database(service, swarm) and may_restart_do_harm(service, desired, swarm)
     }
@@ -123,46 +124,53 @@ def database_values(desired: Desired, swarm: SwarmView) -> Mapping[Source, Seque
 
 
 def _database_values_of(
-    secret: DesiredSecret, databases: Mapping[str, Service], desired: Desired, swarm: SwarmView
+    secret: DesiredSecret, databases: Collection[str], desired: Desired, swarm: SwarmView
 ) -> Iterator[DatabaseValue]:
     versions = swarm.versions_of(desired.instance, secret.name)
     if not versions:
         return
-    set_up: dict[str, SecretVersion | None] = {}
-    files: dict[str, frozenset[str]] = {}
-    for name in _names_of_services_without_version(secret, desired.instance, swarm):
-        if name in databases:
-            set_up[name], files[name] = None, frozenset(secret.names)
-    for version in versions:
-        for service in swarm.services_by_secret.get(version.id, ()):
-            if service.name in databases:
-                set_up[service.name] = version
-                files[service.name] = frozenset(r.file for r in service.references_to([version.id]))
+    set_up = {
+        name: (version, frozenset(files))
+        for name, version, files in _uses_of_secret(secret, versions, swarm)
+        if name in databases
+    }
     # A label outranks the spec, which a deploy may have changed. Of two labels the newer counts.
     labelled = {name: version for version in reversed(versions) for name in version.databases}
 
     is_approved = is_restart_approved(versions, swarm, after=None)
     for name in sorted(set_up.keys() | labelled.keys()):
         if not desired.rollout.is_restart_safe(name):
+            version, files = set_up.get(name, (None, frozenset()))
             stored = labelled[name].databases[name] if name in labelled else ()
             yield DatabaseValue(
                 service=name,
                 secret=secret.name,
                 has_secret=name in set_up,
-                files=files.get(name, frozenset()).union(stored),
-                version=labelled.get(name) or set_up[name],
+                files=files.union(stored),
+                version=labelled.get(name, version),
                 versions=versions,
                 approved=version_to_approve(versions) if is_approved else None,
             )
 
 
-def _names_of_services_without_version(
-    secret: DesiredSecret, instance: str, swarm: SwarmView
-) -> Iterator[str]:
-    """Yield the services that get a secret even if their specs have none of its versions."""
-    yield from (mapping.service for mapping in secret.services)
-    for alias in swarm.aliases_of(instance, secret.name):
-        yield from (service.name for service in swarm.services_by_alias.get(alias.id, ()))
+def _uses_of_secret(
+    secret: DesiredSecret, versions: Sequence[SecretVersion], swarm: SwarmView
+) -> Iterator[tuple[str, SecretVersion | None, Iterable[str]]]:
+    """Yield a service's name, its version and its files. A later item for a name knows better."""
+    for mapping in secret.services:
+        yield mapping.service, None, secret.names
+    for alias in swarm.aliases_of(versions[0].instance, secret.name):
+        for service in swarm.services_by_alias.get(alias.id, ()):
+            yield service.name, None, secret.names
+    for record in swarm.variables.get(secret.name, ()):
+        holder = swarm.service_by_name.get(record.service)
+        if holder and record.digest in holder.variables:
+            # `adopt` has found the value that was current then.
+            known = (v for v in versions if parse_seconds(v.identity.created) <= record.at)
+            yield holder.name, next(known, versions[-1]), secret.names
+    for version in versions:
+        for service in swarm.services_by_secret.get(version.id, ()):
+            yield service.name, version, [ref.file for ref in service.references_to([version.id])]
 
 
 def databases_in_the_way(

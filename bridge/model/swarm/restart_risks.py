@@ -28,17 +28,30 @@ _VAULT_CLIENT = re.compile(r"(^|\b(vault|bao) +)(agent|proxy|operator|login|kv|r
 _VAULT_VARIABLE = re.compile(r"(VAULT|BAO)_(LOCAL_CONFIG|API_ADDR|CLUSTER_ADDR|RAFT_NODE_ID)")
 
 _DATABASE_IMAGE = re.compile(
-    r"(^|[_-])"
-    r"(postgres|postgresql|postgis|pgvector|timescaledb|mysql|mariadb|percona|mongo|mongodb)"
-    r"(-server|-ha|-repmgr|-galera)?$"
+    r"((^|[/_-])(postgres|postgresql|postgis|pgvector|timescaledb|mysql|mariadb|percona|mongo"
+    r"|mongodb|influxdb)((-community|-enterprise)?-server|-ha|-repmgr|-galera|-\d+(-\w+)?)?"
+    r"|mssql/server)$"
 )
+_SERVER_COMMAND = re.compile(r"-|(\S*entrypoint.sh )?(postgres|mysqld|mariadbd|mongod)\b")
 _BACKUP_COMMAND = re.compile(r"\b(pg_dump|pg_dumpall|mysqldump|mariadb-dump|mongodump|backup)\b")
-_DATA_FOLDER = re.compile(
-    r"/var/lib/postgresql(/data|/\d+/\w+)?|/home/postgres/pgdata(/data)?|/var/lib/mysql|/data/db"
-    r"|/bitnami/(postgresql|mysql|mariadb|mongodb)(/data)?"
+_DATABASE_FOLDER = re.compile(
+    r"(/var/lib/(postgresql|pgsql|mysql|influxdb2?)|/var/opt/mssql|/home/postgres/pgdata|/data/db"
+    r"|/bitnami/(postgresql|mysql|mariadb|mongodb))(/|$)"
 )
 _DATA_FOLDER_OPTION = re.compile(r"(?:--datadir|--dbpath|\s-D)[= ](/\S+)")
-_POSTGRES_BEFORE_18 = re.compile(r":([^/]*pg)?(9|1[0-7])\b[^/]*$")
+_MOUNTS_FOR_DATA = {
+    r"bitnami": r"/bitnami(/(postgresql|mysql|mariadb|mongodb|influxdb)(/data)?)?",
+    r"timescaledb-ha": r"/home/postgres/pgdata(/data)?",
+    r"postgresql-\d": r"/var/lib/pgsql/data",
+    # Before 18, the image declares a volume at `data`, which hides a mount above it.
+    r"(postg|pgvector|timescale).*:([^/]*pg)?(9|1[0-7])\b[^/]*$": r"/var/lib/postgresql/data",
+    r"postg|pgvector|timescale": r"/var/lib/postgresql(/data|/\d+/docker)?",
+    r"mongo": r"/data/db",
+    r"mysql|mariadb|percona": r"/var/lib/mysql(/data)?",
+    r"mssql": r"/var/opt/mssql(/data)?",
+    r"influxdb": r"/var/lib/influxdb2?",
+}
+"""The targets at which a mount has all data, for the first pattern that is found in the image."""
 
 # Sockets, and the parts of a node that agents and log collectors mount. No task keeps data there.
 _NO_DATA = re.compile(
@@ -104,6 +117,7 @@ def _risks_in_real_spec(spec: Json, container: Json, variables: Mapping[str, str
     mounts = list(filter(_is_handed_to_next_task, writable))
     orders = [(spec.get(key) or {}).get("Order") for key in ("UpdateConfig", "RollbackConfig")]
     grace = container.get("StopGracePeriod") or 0
+    is_backup = _BACKUP_COMMAND.search(command) and not _SERVER_COMMAND.match(command)
     return RestartRisks(
         image=hashlib.sha256(image.encode()).hexdigest()[:16] if writable else None,
         starts_first=bool(mounts) and "start-first" in orders,
@@ -111,8 +125,7 @@ def _risks_in_real_spec(spec: Json, container: Json, variables: Mapping[str, str
         has_mount_per_slot=any(".Task.Slot" in mount["Source"] for mount in mounts),
         has_local_volume=any(map(_is_local_volume, mounts)),
         seems_vault=_seems_vault(str(spec.get("Name")), container, variables),
-        has_database_image=bool(_DATABASE_IMAGE.search(image))
-        and not _BACKUP_COMMAND.search(command),
+        has_database_image=bool(_DATABASE_IMAGE.search(_repository(container))) and not is_backup,
         has_database_folder=any(_is_database_folder(mount, variables) for mount in writable),
         keeps_database=any(_has_whole_database(mount, container, variables) for mount in mounts),
     )
@@ -142,9 +155,13 @@ def _is_local_volume(mount: Json) -> bool:
     return mount.get("Type") == "volume" and is_plain
 
 
+def _repository(container: Json) -> str:
+    """Return the image's name without tag and digest."""
+    return re.sub(r":[^/]*$", "", str(container.get("Image")).partition("@")[0])
+
+
 def _image_name(container: Json) -> str:
-    """Return the image's name without registry, folder, tag and digest."""
-    return str(container.get("Image")).partition("@")[0].rpartition("/")[2].partition(":")[0]
+    return _repository(container).rpartition("/")[2]
 
 
 def _command_line(container: Json) -> str:
@@ -168,18 +185,16 @@ def _is_within(path: str, mount: Json) -> bool:
 
 
 def _is_database_folder(mount: Json, variables: Mapping[str, str]) -> bool:
-    is_usual = _DATA_FOLDER.match(mount.get("Target") or "") is not None
+    is_usual = _DATABASE_FOLDER.match(mount.get("Target") or "") is not None
     return is_usual or ("PGDATA" in variables and _is_within(variables["PGDATA"], mount))
 
 
 def _has_whole_database(mount: Json, container: Json, variables: Mapping[str, str]) -> bool:
     target = normpath(mount.get("Target") or "")
     image = str(container.get("Image")).partition("@")[0]
-    if target == "/var/lib/postgresql" and _POSTGRES_BEFORE_18.search(image):
-        # These images declare a volume at `data` below it, which is new for each task.
-        folder = variables.get("PGDATA", f"{target}/data")
-        return _is_within(folder, mount) and not folder.startswith(f"{target}/data")
+    usual = next((at for name, at in _MOUNTS_FOR_DATA.items() if re.search(name, image)), None)
     option = _DATA_FOLDER_OPTION.search(_command_line(container))
-    if folder_in_spec := option[1] if option else variables.get("PGDATA"):
-        return _is_within(folder_in_spec, mount)
-    return _DATA_FOLDER.fullmatch(target) is not None
+    if folder := option[1] if option else variables.get("PGDATA"):
+        is_hidden = usual == f"{target}/data" and folder.startswith(usual)
+        return _is_within(folder, mount) and not is_hidden
+    return re.fullmatch(usual or "|".join(_MOUNTS_FOR_DATA.values()), target) is not None

@@ -8,6 +8,7 @@ from bridge.decide.commands.selection import SecretSelection
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Content, Format, ServiceRule
 from bridge.model.reasons import Reason
+from bridge.model.swarm.variables import VariableRecord, variable_digest
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.requests import Operator
 from bridge.report.next_step import next_step
@@ -95,6 +96,36 @@ def test_the_hold_outlasts_the_stack(is_listed, is_written_first):
     assert stack.values == ["p1"] * 3
     stack.approve()
     assert (stack.values, stack.alias) == (["p2"] * 3, "p2")
+
+
+@pytest.mark.parametrize("is_rotated", [False, True])
+def test_listed_services_that_are_deployed_without_the_file_get_the_accepted_value(is_rotated):
+    stack = StackWithDatabase()
+    if is_rotated:
+        stack.rotate("p2")
+    stack.remove()
+    stack.ids = {name: stack.swarm.deploy(name, 2, "pause") for name in NAMES}
+    stack.swarm.edit(stack.ids[DATABASE], make_database)
+    stack.seconds_pass(120)
+    assert stack.values == ["p1"] * 3
+
+
+def test_a_database_that_has_the_value_in_a_variable_holds_its_clients():
+    stack = StackWithDatabase()
+    (secret,) = stack.desired.secrets
+    stack.desired = replace(stack.desired, secrets=(replace(secret, services=()),))
+
+    def use_variable(spec):
+        spec["TaskTemplate"]["ContainerSpec"] |= {"Secrets": [], "Env": ["PASSWORD=p1"]}
+
+    stack.swarm.edit(stack.ids[DATABASE], use_variable)
+    stack.seconds_pass(30)
+    record = VariableRecord(DATABASE, "PASSWORD", variable_digest("PASSWORD", "p1"), stack.clock())
+    Operator(stack.swarm, stack.desired, clock=stack.clock).record_variables({"db": [record]})
+    stack.rotate("p2")
+    assert (stack.value_of("b"), stack.alias) == ("p1", "p1")
+    stack.approve()
+    assert stack.value_of("b") == "p2"
 
 
 def test_an_approval_forgets_a_database_that_is_gone():

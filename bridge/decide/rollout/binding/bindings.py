@@ -25,6 +25,7 @@ from bridge.decide.rollout.binding.rollback import (
 )
 from bridge.decide.services.files import ServiceFiles, file_conflict_hold, service_files_of
 from bridge.decide.services.outage import should_retry_as_repair
+from bridge.decide.versions.databases import databases_against_deploy_of
 from bridge.decide.versions.pairs import would_break_pair
 from bridge.decide.versions.target import SecretTarget, needs_recreating
 from bridge.model.advice.step import (
@@ -339,7 +340,7 @@ def _with_damage_and_repair(
     if fails_on_value_declared_unused(binding.service, binding.target, current, files, context):
         binding = replace(binding, fails_on_unused_value=True)
     damage = spec_damage_of(binding.service, binding.target, current, files, context)
-    if damage is None and not _must_start_with_pair_in_use(binding, swarm):
+    if damage is None and not _must_start_with_version_in_use(binding, swarm):
         return binding
     binding = replace(binding, damage=damage)
     if (
@@ -364,10 +365,16 @@ def _with_damage_and_repair(
     return binding
 
 
-def _must_start_with_pair_in_use(binding: Binding, swarm: SwarmView) -> bool:
-    """Return whether a service is newly listed, while the newest version lacks its other half."""
+def _must_start_with_version_in_use(binding: Binding, swarm: SwarmView) -> bool:
+    """Return whether a service has no version yet, and cannot begin with the newest.
+
+    That is so while the newest lacks its other half, or a database may not accept it.
+    """
     first = None if binding.files.references else binding.candidate
-    return first is not None and would_break_pair(first, swarm)
+    if first is None:
+        return False
+    databases = databases_against_deploy_of(first, binding.target.databases, swarm)
+    return bool(databases) or would_break_pair(first, swarm)
 
 
 def _with_retry_that_may_end_outage(

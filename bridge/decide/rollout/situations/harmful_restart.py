@@ -4,13 +4,15 @@ Unlike other holds, this one applies to rollbacks, repairs and leaked credential
 the service like any other update, and lost data weighs more than their delay.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import Assessment, expiry_notice
 from bridge.decide.services.restart_harm import (
     KEEPS_FIRST_VALUE,
+    STARTS_FIRST,
+    STOPS_SLOWLY,
     Harm,
     describe_harms,
     restart_harms,
@@ -22,7 +24,6 @@ from bridge.decide.versions.databases import (
     databases_against_deploy_of,
     databases_in_the_way,
     is_leased_login,
-    seems_database,
 )
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command
@@ -34,7 +35,7 @@ from bridge.model.swarm.service import Task
 def hold_if_restart_may_harm(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a change whose restart may do harm, or whose value a database may not accept."""
     harms, name = _unapproved_harms(rollout, binding), rollout.service.name
-    if harms and _does_expiry_override_hold(rollout, binding):
+    if harms and _does_expiry_override(harms, binding):
         return expiry_notice(binding, "its restart may do harm")
     if harms:
         message = f"{name} is not restarted, since {describe_harms(name, harms)}"
@@ -47,9 +48,8 @@ def hold_if_restart_may_harm(rollout: Assessment, binding: Binding) -> Hold | No
 
 def is_restart_held(rollout: Assessment, binding: Binding) -> bool:
     """Return whether a change is due, and ``hold_if_restart_may_harm`` holds it."""
-    if binding.swap is None or _does_expiry_override_hold(rollout, binding):
-        return False
-    return bool(_unapproved_harms(rollout, binding) or _database_in_the_way(rollout, binding))
+    hold = hold_if_restart_may_harm(rollout, binding) if binding.swap else None
+    return hold is not None and hold.reason == Reason.RESTART_UNSAFE
 
 
 def hold_that_no_service_reports(
@@ -104,14 +104,16 @@ def _database_in_the_way(rollout: Assessment, binding: Binding) -> DatabaseValue
     return next(databases_in_the_way(others, current, wanted, files, rollout.context.swarm), None)
 
 
-def _does_expiry_override_hold(rollout: Assessment, binding: Binding) -> bool:
-    """The expiry is a certain outage, and most services only keep uploads on their mount."""
-    service, secret = binding.service, binding.target.secret
-    if not binding.is_expiring or service.restart_risks.has_database_folder:
+def _does_expiry_override(harms: Collection[Harm], binding: Binding) -> bool:
+    """Return whether a client gets a new login although two of its tasks will share a mount.
+
+    The expiry is a certain outage, and a client keeps its records where it logs in. An empty volume
+    on another node is worse than that outage.
+    """
+    is_client = is_leased_login(binding.target.secret)
+    if not (binding.is_expiring and is_client) or binding.service.restart_risks.has_database_folder:
         return False
-    if is_leased_login(secret):
-        return True
-    return not (seems_database(service, rollout.context.swarm) or service.restart_risks.seems_vault)
+    return {STARTS_FIRST, STOPS_SLOWLY}.issuperset(harms)
 
 
 def _unapproved_harms(rollout: Assessment, binding: Binding) -> list[Harm]:
@@ -151,6 +153,8 @@ def _is_harmless_now(harm: Harm, rollout: Assessment, binding: Binding) -> bool:
     tasks, service_id = _tasks_at_stake(rollout), rollout.service.id
     left = binding.current if binding.is_rollback else None
     if harm == KEEPS_FIRST_VALUE:
+        if _gets_accepted_value_back(binding):
+            return True
         # Its data keeps the former value even while no task runs. But it may get that value back.
         has_failed = left is not None and left.failed_or_blocked_at(service_id) is not None
         return not tasks and (has_failed or (binding.has_lost_file and binding.is_repair))
@@ -160,6 +164,12 @@ def _is_harmless_now(harm: Harm, rollout: Assessment, binding: Binding) -> bool:
         if running and not any(left.id in task.secret_ids for task in running):
             return True
     return not tasks
+
+
+def _gets_accepted_value_back(binding: Binding) -> bool:
+    """Return whether a deploy has left a database's file out, and the change brings it back."""
+    set_up_with = {each.service: each.version for each in binding.target.own_databases}
+    return not binding.files.references and set_up_with.get(binding.service.name) == binding.wanted
 
 
 def _tasks_at_stake(rollout: Assessment) -> list[Task]:

@@ -275,7 +275,12 @@ def test_with_a_leased_login_only_the_data_folder_makes_a_database(risks, is_dat
 
 @pytest.mark.parametrize(
     ("risks", "passes"),
-    [(UPLOADS, True), (replace(NO_MOUNT, starts_first=True), True), (DATA, False)],
+    [
+        (UPLOADS, True),
+        (replace(NO_MOUNT, starts_first=True), True),
+        (DATA, False),
+        (replace(UPLOADS, has_local_volume=True), False),
+    ],
 )
 def test_an_expiring_credential(risks, passes):
     secrets = [generation_secret(1, age=5990), generation_secret(2, good=False)]
