@@ -45,7 +45,6 @@ from bridge.runtime.processes import this_account, was_started_by_launcher
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.setup.credential_variables import Variable
-from bridge.sidecar.guarding import SERVICE
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.stack_file import read_stack
 
@@ -395,4 +394,4 @@ def _stack_has_guard() -> bool:
     """Return whether the launcher's stack has the guard, or gets it with the next deploy."""
     if not was_started_by_launcher():
         return False
-    return SERVICE in read_stack(Launcher.of(os.environ).stack_file, os.environ).services
+    return read_stack(Launcher.of(os.environ).stack_file, os.environ).has_guard

@@ -1,3 +1,0 @@
-"""The guard's place in the bridge's stack."""
-
-SERVICE = "proxy"
