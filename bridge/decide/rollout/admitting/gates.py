@@ -552,6 +552,7 @@ def admission_gates(peers: Peers) -> Sequence[Callable[[Assessment, Binding], Ho
         _hold_retry_after_failed_start,
         _hold_if_drifted,
         _hold_if_repeatedly_reverted,
+        recovery.hold_rollback_during_long_try,
         recovery.hold_rollback_until_another_task_fails,
         partial(
             _hold_until_verdict_on_other_service, peers

@@ -4,7 +4,8 @@ Say that `api` fails on `db_v2`, and still fails after its rollback to `db_v1`. 
 down, and the password of `db_v1` may be revoked by the time it is back. So:
 
 - While no task stays up, `db_v2` is tried again after a short pause. Each try that fails is rolled
-  back as usual, so the two versions take turns.
+  back as usual, so the two versions take turns. They do so only every ten minutes if `api` was
+  down before `db_v2` came, and another service has proved `db_v2`.
 - Once `api` has stayed up on `db_v1`, an ordinary try of `db_v2` gives the verdict.
 """
 
@@ -320,6 +321,39 @@ def is_failed_version_retried_before_rollback(rollout: Assessment, binding: Bind
     return False
 
 
+def end_of_long_try(rollout: Assessment, binding: Binding) -> float | None:
+    """Return until when a service that is broken by itself keeps the version that it tries.
+
+    It was down before the version came, has failed on both versions in turn, and another service
+    has proved the new one. A rollback helps only if the new version is wrong for this service
+    alone, and its own fault has ended too. The result is None for any other try.
+    """
+    service, current = rollout.service, binding.current
+    if not (binding.is_rollback and current and current.awaits_retry_for_verdict(service.id)):
+        return None
+    tries = current.retry_record_for(service.id)
+    if not (tries and tries.count and service.matches_template_hash(tries.template_hash)):
+        return None
+    if rollout.health.has_swarm_given_up or not service.always_restarts:
+        return None  # only an update may start its next task
+    if time_last_up_before_update(current, service.id) is not None or not current.baked_anywhere:
+        return None
+    started_at = parse_seconds(tries.at)
+    return started_at + MAX_TRY_DELAY if started_at <= rollout.context.now else None
+
+
+def hold_rollback_during_long_try(rollout: Assessment, binding: Binding) -> Hold | None:
+    """Hold the rollback of a service that is broken by itself; see ``end_of_long_try``."""
+    until = end_of_long_try(rollout, binding)
+    if until is None or rollout.context.now >= until:
+        return None
+    message = (
+        "it was down before this version, on which another service works, so it is not rolled back"
+        f" before {timestamp(until)}"
+    )
+    return binding.make_hold(Reason.TRIED_ALONE, message, until=until)
+
+
 def hold_rollback_until_another_task_fails(rollout: Assessment, binding: Binding) -> Hold | None:
     """Hold a rollback while new tasks give the failed version another try.
 
@@ -329,7 +363,8 @@ def hold_rollback_until_another_task_fails(rollout: Assessment, binding: Binding
     if not (binding.is_rollback and current and wanted and current.retry_record_for(service.id)):
         return None
     by_deploy = binding.on_alias and current.awaits_retry_for_verdict(service.id)
-    if not (is_failed_version_retried_before_rollback(rollout, binding) or by_deploy):
+    is_tried = by_deploy or end_of_long_try(rollout, binding) is not None
+    if not (is_tried or is_failed_version_retried_before_rollback(rollout, binding)):
         return None
     if rollout.health.is_between_attempts or rollout.observed.refuted:
         return None

@@ -317,8 +317,9 @@ def _on_failed_version(
         steps = (
             *recovery.steps_if_deploy_may_have_broken_service(rollout, newest),
             *USUAL_STEPS[Reason.SERVICE_UNHEALTHY],
-            RETRY,
         )
+        if recovery.end_of_long_try(rollout, binding) is None:
+            steps += (RETRY,)  # during a try, that would only cause a rollback
     failed_ids = newest.quarantine_messages(*FAILURE_CAUSES)
     is_named = mark.by in FAILURE_CAUSES and rollout.service.id in failed_ids
     finding = _finding(binding, Rank.VERSION_FAILED, State.DEGRADED, reason, message, steps)
@@ -371,6 +372,8 @@ def _describe_due_rollback(rollout: ServiceRollout, binding: Binding) -> str:
     for split in split_pairs(files_of_service(rollout.service, rollout.context.swarm), changes):
         if binding.name in split.moving:
             return f"The service keeps it, since a rollback would break its pair: {split.fault}."
+    if hold := recovery.hold_rollback_during_long_try(rollout, binding):
+        return f"The service keeps it: {hold.message}."
     return "A rollback is due."
 
 

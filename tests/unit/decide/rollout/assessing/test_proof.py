@@ -151,6 +151,27 @@ def test_a_service_that_has_recovered_has_its_try_while_a_neighbour_stays_down()
     assert [task.values for task in day.record.seconds["api"][-1].tasks] == [("db2",)]
 
 
+def updates_of_broken_neighbour(day, since):
+    updates = (each for each in day.record.updates if each.service == "broken")
+    return [each.after[0] for each in updates if each.at >= since]
+
+
+def test_a_broken_neighbour_keeps_a_version_that_works_elsewhere_and_recovers_on_it():
+    day = day_of("check-10-5-3,broken", 400)
+    assert updates_of_broken_neighbour(day, 0)[-1] == "db2"
+    assert updates_of_broken_neighbour(day, 160) == []
+    assert day.bridge.status()[0] != 0
+    day.locked_out.clear()
+    run(day, 620)
+    assert updates_of_broken_neighbour(day, 160) == []
+    assert newest(day).good
+
+
+def test_a_broken_neighbour_still_tries_its_former_version_every_ten_minutes():
+    day = day_of("check-10-5-3,broken", 850)
+    assert updates_of_broken_neighbour(day, 160) == ["db1", "db2"]
+
+
 def test_an_operators_rollback_ends_the_tries():
     day = day_of("away-9m", 15)
     day.stack.scale()
