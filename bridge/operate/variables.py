@@ -1,11 +1,11 @@
 """Finds the environment variables that hold a value of a secret.
 
 No value is read from Vault. The engine says whether a Docker secret equals a variable's value, or a
-password inside it. That takes a call for each pair.
+password inside it. That takes a call for each pair. A value that is known in this way is then
+searched for in all variables.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from functools import cache
 from typing import Any
 
 from bridge.model.configuration.desired import Desired, may_be_a_credential
@@ -59,16 +59,17 @@ def variables_by_secret(
     ]
     names_by_value = group_by_key((v, name) for name, each in listed for v in each.possible_secrets)
 
-    @cache
-    def secrets_with(value: str) -> set[str]:
+    def secrets_with(value: str) -> list[str]:
         equal = (name for name, docker in docker_secrets if has_value(swarm, docker, value))
-        return {*equal, *names_by_value.get(value, ())}
+        return [*equal, *names_by_value.get(value, ())]
 
+    candidates = {value for variable in variables for value in variable.possible_secrets}
+    known = {value: names for value in candidates if (names := secrets_with(value))}
     found = [
         (name, variable)
         for variable in variables
-        for value in variable.possible_secrets
-        for name in sorted(secrets_with(value))
+        for value in sorted(variable.secrets_among(known))
+        for name in known[value]
     ]
     return group_by_key(dict.fromkeys((*listed, *found)))
 

@@ -12,12 +12,11 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from itertools import count
 from typing import Any
-from urllib.parse import quote
 
-from bridge.model.content.fields import field_expression
 from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.names import MAX_NAME
-from bridge.setup.credential_variables import Password, Variable
+from bridge.setup.credential_variables import Variable
+from bridge.setup.password_templates import template_around_password
 
 Kv = Mapping[str, str]
 """An entry's ``kv``, with a ``field``."""
@@ -26,8 +25,6 @@ NO_STACK = "swarm"
 """The ``{stack}`` in the path of a secret that belongs to no stack, or to several."""
 
 _EXPORTABLE_NAME = re.compile(r"\w[\w.-]*", re.ASCII)
-_NOT_LITERAL = re.compile(r"\$|\{[{%#]|\b(?=\w*\d)\w{20}")
-"""What the rest of a URL must not have to stand in a template: syntax, or what may be a token."""
 
 
 def matches_variable(pattern: str, variable: Variable) -> bool:
@@ -63,15 +60,17 @@ class VariableConverter:
 
     def convert(self, variables: Sequence[Variable]) -> None:
         """Add the entries, and list in ``notes`` which variables are taken and which are left."""
-        credentials = {v for each in variables if each.seems_credential for v in each.texts}
-        taken = [variable for variable in variables if self._is_taken(variable, credentials)]
+        secrets = self._secrets_of(variables)
+        taken = [each for each in variables if self._is_taken(each, guess=bool(secrets[each]))]
         by_value = group_by_key((variable.value, variable) for variable in taken)
-        uses = Counter(value for same in by_value.values() for value in same[0].texts)
+        uses = Counter(v for text, same in by_value.items() for v in {text, *secrets[same[0]]})
 
         # A plain value comes first, so that its name is that of the path which templates read.
         for same in sorted(by_value.values(), key=lambda same: bool(same[0].passwords)):
             name = self._free_name(same)
-            entry = self._content_of(name, same, uses)
+            inside = secrets[same[0]] - {same[0].value}
+            shared = {value for value in inside if uses[value] > 1 or self.stored_at(value)}
+            entry = self._content_of(name, same, shared)
             if self.alias:
                 entry["alias"] = True
             services = group_by_key((variable.service, variable.name) for variable in same)
@@ -82,24 +81,29 @@ class VariableConverter:
         self.notes += _listing("Variables taken (--leave NAME leaves one):", taken)
         self.notes += _listing("Variables left (--take NAME takes one):", left)
 
-    def _is_taken(self, variable: Variable, credentials: Container[str]) -> bool:
-        if not any(matches_variable(pattern, variable) for pattern in self.take):
-            if any(matches_variable(pattern, variable) for pattern in self.leave):
-                return False
-            copies = (v for v in variable.possible_secrets if v in credentials or self.stored_at(v))
-            if not any(copies):
-                return False
+    def _secrets_of(self, variables: Sequence[Variable]) -> dict[Variable, set[str]]:
+        """Return the credentials that each variable has: its own, and those of any other."""
+        known = {
+            value
+            for variable in variables
+            for value in variable.possible_secrets
+            if variable.seems_credential or self.stored_at(value)
+        }
+        return {variable: variable.secrets_among(known) for variable in variables}
+
+    def _is_taken(self, variable: Variable, *, guess: bool) -> bool:
+        is_left = not guess or any(matches_variable(pattern, variable) for pattern in self.leave)
+        if is_left and not any(matches_variable(pattern, variable) for pattern in self.take):
+            return False
         if why := _why_not_movable(variable):
             self.notes.append(f"{variable.service}: {variable.name} is left, since {why}.")
         return not why
 
-    def _content_of(
-        self, name: str, same: Sequence[Variable], uses: Mapping[str, int]
-    ) -> dict[str, Any]:
+    def _content_of(self, name: str, same: Sequence[Variable], shared: set[str]) -> dict[str, Any]:
         """Return the keys that give an entry the value of these variables.
 
         Args:
-            uses: For each password, the number of distinct values that have it.
+            shared: The passwords inside that value which are stored elsewhere too.
         """
         first = same[0]
         if kv := self.stored_at(first.value):
@@ -107,20 +111,17 @@ class VariableConverter:
             strips = {} if first.value.endswith("\n") else {"trailing_newline": "strip"}
             return {"kv": dict(kv), **strips}
 
-        if shared := [p for p in first.passwords if uses[p.value] > 1 or self.stored_at(p.value)]:
-            password = shared[0]
-            before = first.value[: password.start]
-            after = first.value[password.start + len(password.written) :]
-            if len(first.passwords) == 1 and not _NOT_LITERAL.search(f"{before} {after}"):
+        for password in first.passwords:
+            if password.value in shared and (template := template_around_password(first, password)):
                 stem = re.sub(r"_(url|uri|dsn)$", "", name)
                 kv = self.stored_at(password.value) or self._own_path(
                     password.value, f"{stem}_password", same
                 )
-                expression = _expression_for(password, kv["field"], in_url=after.startswith("@"))
                 return {
                     "kv": {"mount": kv["mount"], "path": kv["path"]},
-                    "template": f"{before}{{{{ {expression} }}}}{after}",
+                    "template": template.for_field(kv["field"]),
                 }
+        if shared:
             self.notes.append(
                 f"Warning: {name} has a password that is stored elsewhere too, but it cannot"
                 " become a template. Rotate both together, or write the template yourself."
@@ -158,16 +159,6 @@ def _why_not_movable(variable: Variable) -> str | None:
     if not _EXPORTABLE_NAME.fullmatch(variable.name):
         return "its name cannot be that of a file"
     return None
-
-
-def _expression_for(password: Password, vault_field: str, *, in_url: bool) -> str:
-    """Return the template expression that writes a password as the variable has it."""
-    expression = vault_field if vault_field == "password" else field_expression(vault_field)
-    is_encoded = quote(password.value, safe="") == password.written
-    is_unknown = password.written.startswith("${")
-    return f"{expression} | trim" + (
-        " | urlencode" if in_url and (is_encoded or is_unknown) else ""
-    )
 
 
 def _common_stack(variables: Iterable[Variable]) -> str | None:

@@ -1,7 +1,7 @@
 """Guesses which environment variables hold credentials, and finds the passwords inside them."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import unquote
@@ -22,12 +22,16 @@ _SETTING = re.compile(
     r"(?i:true|false|yes|no|on|off|none|null)|\d{1,3}|\.?/[\w./-]*|\w+://[^@]*|.*\.(pem|key|json)"
 )
 _TOKEN = re.compile(r"(?!/)[^\s:]{12,}")
+_COMMON_WORD = re.compile(r"(?s).{0,7}|[a-z]{8,11}")
 
+_LABEL = r"(?i:(?<!by)pass|password|passwd|pwd|secret|token|key|sig)"
 _URL_PASSWORD = re.compile(r"://[^:/@\s]*:(?!\d+/)(\S+?)@(?![^/\s,]*@)")
 _OTHER_PASSWORD = re.compile(
     r"^[^:/@\s]+:(\S+)@(?:tcp|unix)\("  # Go's MySQL driver
     r"|://([\w-]{20,})@"  # a token in place of the user, as in Sentry's DSN
-    r"|(?i:password|pwd|secret|token|key|sig)=([^\s;&,]+)"
+    rf"""|{_LABEL}(?:=|["']\s*:\s*)(?:"([^"]+)"|'([^']+)')"""
+    rf"""|(?:{_LABEL}=|--[\w-]{{0,40}}{_LABEL} +(?!-)|Bearer )["']?"""
+    r"""([^\s;&"']\S*?)(?=[\s;]|["'](?!\w)|[,&][\w.-]+=|$)"""
 )
 
 
@@ -37,7 +41,7 @@ class Password:
 
     Attributes:
         written: As it stands in the longer value.
-        value: Without percent-encoding.
+        value: Without the percent-encoding of a URL.
     """
 
     written: str = field(repr=False)
@@ -88,6 +92,20 @@ class Variable:
             return []
         return sorted(self.texts)
 
+    def secrets_among(self, known: Collection[str]) -> set[str]:
+        """Return those of some known credentials that it has, wherever they stand in its value."""
+        spellings = f"{self.value}\0{unquote(self.value)}"
+        inside = {value for value in known if value in spellings and is_distinctive(value)}
+        return inside.union(value for value in self.possible_secrets if value in known)
+
+
+def is_distinctive(credential: str) -> bool:
+    """Return whether a text that contains a credential does not do so by chance.
+
+    A password such as `postgres` or `wordpress` is the name of a host, a user or a program too.
+    """
+    return not _COMMON_WORD.fullmatch(credential)
+
 
 def variables_in_spec(spec: Mapping[str, Any]) -> list[Variable]:
     """Return the variables in a service's spec."""
@@ -106,8 +124,7 @@ def _is_credential_name(name: str) -> bool:
 
 
 def _passwords_in(value: str) -> Iterator[Password]:
-    for match in _URL_PASSWORD.finditer(value):
-        yield Password(match[1], unquote(match[1]), match.start(1))
-    for match in _OTHER_PASSWORD.finditer(value):
+    for match in (*_URL_PASSWORD.finditer(value), *_OTHER_PASSWORD.finditer(value)):
         group = match.lastindex or 0
-        yield Password(match[group], match[group], match.start(group))
+        written, start = match[group], match.start(group)
+        yield Password(written, unquote(written) if "://" in value[:start] else written, start)

@@ -14,17 +14,17 @@ from bridge import encode
 from bridge.encode.yaml import escape_dollars, inline
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.swarm.view import group_by_key
+from bridge.setup.credential_variables import is_distinctive
 
 Json = Mapping[str, Any]
 
 EXPORT_SCRIPT = (files("bridge.setup") / "templates/export_secrets.sh").read_text()
 _ANCHOR = "export-secrets"
-_SHELL = ("/bin/sh",)
-_STATIC_SHELL = ("/busybox", "sh")
-_STATIC_SHELL_MOUNT = "/bin/busybox:/busybox:ro"
+_SHELL = "/bin/sh"
+_STATIC_SHELL = "/bin/busybox"
+"""It is mounted as /bin/sh, through which Docker runs each `--health-cmd`."""
+
 _HIDDEN = "AS_BEFORE"
-_LONGEST_COMMON_WORD = 8
-"""A password this short may well be the name of a program or a user too, as `postgres`."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -66,8 +66,7 @@ class ServiceToEdit:
         if EXPORT_SCRIPT in command:
             earlier, *command = command[command.index(EXPORT_SCRIPT) + 1 :]
             names = list(dict.fromkeys((*earlier.split(), *names)))
-        shell = _SHELL if self.has_shell else _STATIC_SHELL
-        return [*shell, "-c", EXPORT_SCRIPT, " ".join(names), *command]
+        return [_SHELL, "-c", EXPORT_SCRIPT, " ".join(names), *command]
 
     @property
     def entrypoint(self) -> list[str]:
@@ -90,14 +89,14 @@ class ServiceToEdit:
             case ["CMD", *command]:
                 return self._wrapped(command)
             case ["CMD-SHELL", *command]:
-                return self._wrapped([*(self.image.get("Shell") or (*_SHELL, "-c")), *command])
+                return self._wrapped([*(self.image.get("Shell") or (_SHELL, "-c")), *command])
             case _:
                 return []
 
 
 def services_with_value_in_command(specs: Iterable[Json], values: Iterable[str]) -> list[str]:
     """Return the services that have one of these values in their command or health check."""
-    values = [value for value in values if len(value) > _LONGEST_COMMON_WORD]
+    values = [value for value in values if is_distinctive(value)]
     names = []
     for spec in specs:
         container = spec["TaskTemplate"].get("ContainerSpec") or {}
@@ -142,7 +141,7 @@ def _stack_file_lines(stack: str, services: Sequence[ServiceToEdit]) -> Iterator
             yield f"      test: {listed(['CMD', *service.health_check])}"
         if not service.has_shell:
             yield "    volumes:"
-            yield f"      - {_STATIC_SHELL_MOUNT}"
+            yield f"      - {_STATIC_SHELL}:{_SHELL}:ro"
         yield "    secrets:"
         for variable, secret in service.secrets.items():
             yield f"      - {inline({'source': secret, 'target': variable})}"
@@ -158,7 +157,7 @@ def _update_command(service: ServiceToEdit) -> str:
     for variable, secret in service.secrets.items():
         words += ("--env-rm", variable, "--secret-add", f"source={secret},target={variable}")
     if not service.has_shell:
-        words += ("--mount-add", "type=bind,source=/bin/busybox,target=/busybox,readonly")
+        words += ("--mount-add", f"type=bind,source={_STATIC_SHELL},target={_SHELL},readonly")
     for option, command in options.items():
         if command:
             words += (option, encode.shell(*command))

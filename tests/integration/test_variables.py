@@ -5,11 +5,14 @@
 
 import json
 import subprocess
+import tarfile
 
 import pytest
 import yaml
 
+from bridge.setup.stack_edit import ServiceToEdit, describe_edits
 from tests.integration.vault_status import enable, wait
+from tests.support.images import docker, static_busybox
 from tests.support.processes import eventually
 
 pytestmark = pytest.mark.delivery
@@ -28,6 +31,13 @@ def set_variables(lab, service, *variables):
         spec["TaskTemplate"]["ContainerSpec"]["Env"] = list(variables)
 
     lab.swarm.update_service(lab.name(service), change)
+
+
+def run_printed(lab, edit):
+    """Run an edit's command, which returns once the new tasks are healthy."""
+    script = edit.replace("docker service update", "docker service update -q --no-resolve-image")
+    environ = {"DOCKER_HOST": lab.swarm.host, "PATH": "/usr/local/bin:/usr/bin:/bin"}
+    subprocess.run(["sh", "-c", script], env=environ, check=True)
 
 
 def test_a_password_in_a_url_is_in_use_until_that_variable_changes(lab):
@@ -92,9 +102,7 @@ def test_a_service_without_a_stack_moves_by_the_printed_command(lab):
     lab.cli("adopt", lab.name("db"), lab.name("key"), lab.name("url"))
     lab.cli("sync")
     (edit,) = repeated["edits"]
-    script = edit.replace("docker service update", "docker service update -q --no-resolve-image")
-    environ = {"DOCKER_HOST": lab.swarm.host, "PATH": "/usr/local/bin:/usr/bin:/bin"}
-    subprocess.run(["sh", "-c", script], env=environ, check=True)
+    run_printed(lab, edit)
 
     spec = lab.swarm.service(web)["Spec"]["TaskTemplate"]["ContainerSpec"]
     assert spec["Env"] == ["discovery.type=single node"]
@@ -102,6 +110,29 @@ def test_a_service_without_a_stack_moves_by_the_printed_command(lab):
     assert {f"{n}={v}" for n, v in variables.items()} <= set(exported.split("\0"))
     lab.cli("sync")
     assert {secret["reason"] for secret in lab.status().values()} == {"UpToDate"}
+
+
+def test_a_health_check_works_without_a_shell_and_a_stack(lab):
+    archive, image, web = lab.folder / "bare.tar", lab.name("bare:local"), lab.name("web")
+    with tarfile.open(archive, "w") as tree:
+        tree.add(static_busybox().resolve(), "app/busybox")
+    docker(lab.swarm, "import", str(archive), image)
+    check = ["CMD", "/app/busybox", "grep", "-q", "KEY=first", "/proc/self/environ"]
+    lab.swarm.create_secret(lab.name("key"), b"first")
+    lab.service(
+        "web",
+        replicas=1,
+        command=["/app/busybox", "sleep", "1d"],
+        Image=image,
+        Env=["KEY=first"],
+        StopSignal="KILL",
+        Healthcheck={"Test": check, "Interval": 10**9 // 2},
+    )
+    spec, secrets = lab.swarm.service(web)["Spec"], {"KEY": lab.name("key")}
+    service = ServiceToEdit(spec=spec, image={}, has_shell=False, secrets=secrets, hidden=())
+    run_printed(lab, *describe_edits([service]))
+    (task,) = lab.swarm.tasks(web)
+    assert not task["Spec"]["ContainerSpec"].get("Env")
 
 
 def test_variables_that_differ_are_not_copied_to_one_path(lab):

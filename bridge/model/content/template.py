@@ -62,9 +62,9 @@ def _to_printable(value: object) -> object:
             raise _NotPrintable
 
 
-def _urlencode(value: object) -> str:
+def _urlencode(value: object, safe: str = "") -> str:
     """Percent-encode a value, including ``/``, which would end a password in a DSN."""
-    return quote(str(_to_printable(value)), safe="")
+    return quote(str(_to_printable(value)), safe=safe)
 
 
 def _b64encode(value: object) -> str:

@@ -1,4 +1,8 @@
 set -ef  # exports the secrets that are named in $0, and starts the command
+case ${1-} in '' | - | *=*)  # `env` would print all variables
+  echo 'No program follows the names of the secrets: set `command`' >&2
+  exit 2 ;;
+esac
 for _name in $0; do
   _value=$(cat "/run/secrets/$_name" && echo .)
   case $_name in

@@ -2,12 +2,17 @@
 
 import shutil
 import subprocess
+from types import SimpleNamespace
+from urllib.parse import parse_qs, unquote, urlsplit
 
 import pytest
 import yaml
 from click.testing import CliRunner
 
 from bridge.cli import cli
+from bridge.model.configuration.desired import Content, Format
+from bridge.model.content.payload import render
+from bridge.operate.variables import variables_by_secret
 from bridge.setup.credential_variables import Variable
 from bridge.setup.stack_edit import EXPORT_SCRIPT, ServiceToEdit, describe_edits
 
@@ -67,13 +72,96 @@ def test_vault_gets_each_value_once():
     assert "one):\n  shop_db: POSTGRES_USER\n" in notes
 
 
+def convert_beside(password, value):
+    """Return the entry of a value that has another variable's password, and the notes."""
+    entries, notes = convert({"web": {"environment": {"OTHER": value, "PASSWORD": password}}})
+    return entries["shop_other"], notes
+
+
 @pytest.mark.parametrize(
-    "url", ["https://u:canary@host/?token=canary2", "https://canary0123456789abcdef:canary@host"]
+    "value",
+    [
+        "https://u:canary-1@host/?token=canary2",
+        "https://canary0123456789abcdef:canary-1@host",
+        "https://u:canary-1@host/canary2",
+        "redis://u:canary-1@host/0?auth=canary2",
+        "redis://u:canary-1@host/0#canary2",
+        "-Ddb.password=canary-1 -Dsmtp.login=canary2",
+        '{"db":"postgres://u:canary-1@db/x","smtp":"canary2"}',
+        "Server=db;Password=canary-1;Pin=canary2",
+        "--auth canary-1",
+        "user:canary%2D1",
+    ],
 )
-def test_no_template_has_a_second_credential(url):
-    entries, notes = convert({"web": {"environment": {"URL": url, "PASSWORD": "canary"}}})
-    assert entries["shop_url"]["kv"]["path"] == "shop/url"
-    assert "cannot become a template" in notes
+def test_a_value_with_unknown_parts_is_stored_whole(value):
+    entry, notes = convert_beside("canary-1", value)
+    assert (entry["kv"]["path"], entry.get("template")) == ("shop/other", None)
+    assert "shop_other has a password that is stored elsewhere too" in notes
+
+
+def rendered(entry, password):
+    content = Content(format=Format.TEMPLATE, template=entry["template"])
+    return render({"password": password}, content).reveal().decode()
+
+
+@pytest.mark.parametrize(
+    ("password", "url"),
+    [
+        ("canary!1", "postgres://u:canary!1@db/x?sslmode=require"),
+        ("canary+1=", "redis://:canary+1=@db:6379/0"),
+        ("canary!@", "amqp://u:canary!%40@db"),
+        ("canary@", "jdbc:postgresql://db/x?user=u&password=canary%40&ssl=true"),
+    ],
+)
+def test_a_url_keeps_its_bytes_and_takes_any_later_password(password, url):
+    entry, _ = convert_beside(password, url)
+    assert rendered(entry, password) == url
+    later = "a/b#c@d?e&f+g%41 !"
+    parts = urlsplit(rendered(entry, later).removeprefix("jdbc:"))
+    assert parts.hostname == "db"
+    assert parse_qs(parts.query).get("password", [unquote(parts.password or "")]) == [later]
+
+
+def test_a_url_that_encoding_would_change_is_stored_whole():
+    assert "template" not in convert_beside("canary@1", "postgres://u:canary@1@db/x")[0]
+
+
+@pytest.mark.parametrize("dsn", ["Server=db;User Id=u;Password={};", "u:{}@tcp(db:3306)/x"])
+def test_a_dsn_is_not_percent_encoded(dsn):
+    entry, _ = convert_beside("canary", dsn.format("canary"))
+    assert rendered(entry, "a,b!") == dsn.format("a,b!")
+
+
+def services_with(password, *variables):
+    """Return the services in which `adopt` finds the value of a Docker secret."""
+    swarm = SimpleNamespace(holds=lambda _id, _name, data: data.reveal() == password.encode())
+    secrets = [("db", SimpleNamespace(id="1", name="db_v1"))]
+    found = variables_by_secret(variables, SimpleNamespace(secrets=()), secrets, swarm)
+    return {variable.service for variable in found.get("db", ())}
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        "jdbc:postgresql://db/x?password=p%40s,s&ssl=true",
+        "Server=db;Password=p@s,s;",
+        "redis:6379,password=p@s,s,ssl=true",
+        "--requirepass p@s,s --port 1",
+        "Bearer p@s,s",
+        '{"password": "p@s,s"}',
+    ],
+)
+def test_a_labelled_password_is_compared_with_docker_secrets(value):
+    assert services_with("p@s,s", Variable("web", "OTHER", value)) == {"web"}
+
+
+@pytest.mark.parametrize(
+    ("password", "services"),
+    [("p@ssw0rd", {"db", "web"}), ("p@ssw0r", {"db"}), ("wordpress", {"db"})],
+)
+def test_a_known_password_is_found_anywhere_unless_that_may_be_chance(password, services):
+    variables = Variable("db", "PASSWORD", password), Variable("web", "ARGS", f"-u x -p{password}")
+    assert services_with(password, *variables) == services
 
 
 def test_options_correct_the_guess():
@@ -140,3 +228,12 @@ def test_the_script_exports_the_files_and_keeps_all_other_variables(shell, tmp_p
     assert exported == given | secrets
     missing = run(["KEY", "MISSING"])
     assert (missing.returncode, missing.stdout) == (1, b"")
+
+
+@pytest.mark.parametrize("command", [[], ["--port=80"], ["-"]])
+def test_the_script_fails_without_a_program_and_prints_no_value(command, tmp_path):
+    (tmp_path / "KEY").write_text("canary")
+    script = EXPORT_SCRIPT.replace("/run/secrets", str(tmp_path))
+    result = subprocess.run(["sh", "-c", script, "KEY", *command], capture_output=True, check=False)
+    assert (result.returncode, result.stdout) == (2, b"")
+    assert b"`command`" in result.stderr
