@@ -14,12 +14,12 @@ from bridge.decide.services.restart_harm import (
     KEEPS_FIRST_VALUE,
     Harm,
     describe_harms,
+    harms_to_data,
     services_harmed_by_rotation,
-    steps_against_harms,
+    steps_that_prevent_harms,
 )
 from bridge.decide.versions.databases import seems_database
 from bridge.model.advice.sentences import format_steps
-from bridge.model.advice.step import Command
 from bridge.model.configuration.desired import DEFAULT_BAKE, Desired, DesiredSecret, Rollout
 from bridge.model.configuration.hand_made_names import match_hand_made_name
 from bridge.model.reasons import Reason
@@ -317,7 +317,8 @@ def check_for_harmful_restarts(
     secrets_by_service: dict[str, list[str]] = {}
     for secret in desired.secrets:
         ids = (adopted or {}).get(secret.name, ())
-        for service, harms in services_harmed_by_rotation(secret, desired, view, ids):
+        moving_in = {service for service, _ in secret.adopt_variables}
+        for service, harms in services_harmed_by_rotation(secret, desired, view, ids, moving_in):
             harms_by_service.setdefault(service.name, []).extend(harms)
             secrets_by_service.setdefault(service.name, []).append(secret.name)
 
@@ -327,7 +328,9 @@ def check_for_harmful_restarts(
         # Lines are pasted without much thought, so they never name a database or Vault.
         if not (seems_database(service, view) or service.restart_risks.seems_vault):
             to_paste.append(name)
-        remedy = format_steps(steps_against_harms(name, harms, Command("approve"))[:-1])
+        remedy = format_steps(steps_that_prevent_harms(name, harms))
+        if harms_to_data(service, desired, view):
+            remedy += ". Your own deploys take the same risk, so do that with the next one"
         held = "it with its clients" if KEEPS_FIRST_VALUE in harms else "it"
         message = (
             f"{Reason.RESTART_UNSAFE}: a rotation of {', '.join(secrets)} will hold {held}, since"

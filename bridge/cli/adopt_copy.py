@@ -97,7 +97,9 @@ def copy_values(
                 for outcome in results:
                     say(_describe_copy_outcome(outcome, dry_run=dry_run))
             _warn_if_vault_will_delete_copy(vault, source, results)
-        edits, has_all_edits = edits_for_variables(outcomes, specs, swarm, engine.host)
+        edits, has_all_edits = edits_for_variables(
+            outcomes, specs, swarm, engine.host, configuration.desired
+        )
 
     _print_result(options, names, outcomes, edits, dry_run=dry_run)
     is_done = has_all_edits and all(each.result is not CopyResult.LEFT for each in outcomes)

@@ -1,11 +1,15 @@
 """The end of `adopt --copy`: the edit by which services get their variables from secrets."""
 
+import time
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from bridge import encode
 from bridge.cli.output import say
+from bridge.decide.services.restart_harm import harms_to_data
+from bridge.model.configuration.desired import Desired
 from bridge.model.swarm.view import group_by_key
+from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.copy_values import CopyOutcome, CopyResult, VariableInUse
 from bridge.servers.swarm import Swarm
 from bridge.setup.stack_edit import ServiceToEdit, describe_edits, services_with_value_in_command
@@ -13,7 +17,11 @@ from bridge.sidecar.image_shell import image_has_shell
 
 
 def edits_for_variables(
-    outcomes: Sequence[CopyOutcome], specs: Sequence[Mapping[str, Any]], swarm: Swarm, host: str
+    outcomes: Sequence[CopyOutcome],
+    specs: Sequence[Mapping[str, Any]],
+    swarm: Swarm,
+    host: str,
+    desired: Desired,
 ) -> tuple[list[str], bool]:
     """Return the edits that end the move of the copied variables, and whether none is missing.
 
@@ -25,9 +33,10 @@ def edits_for_variables(
     by_service = group_by_key((value.variable.service, value) for value in values)
     hidden = set[str]().union(*(value.variable.texts for value in values))
     services, is_complete = [], True
+    view = read_swarm_view(swarm, desired.instance, time.time())
     for spec in sorted(specs, key=lambda spec: spec["Name"]):
         name = spec["Name"]
-        if name not in by_service:
+        if name not in by_service or name not in view.service_by_name:
             continue
         image_name = spec["TaskTemplate"]["ContainerSpec"]["Image"]
         image = swarm.image(image_name)
@@ -43,6 +52,7 @@ def edits_for_variables(
                 has_shell=_has_shell(name, image["Id"], host),
                 secrets={value.variable.name: value.docker_name for value in by_service[name]},
                 hidden=hidden,
+                harms=harms_to_data(view.service_by_name[name], desired, view),
             )
         )
 

@@ -173,8 +173,9 @@ def _refuse_loss_of_value(
         options = " ".join(f"--discard {name}" for name in lost)
         raise CannotAdopt(
             f"the bridge would remove the hand-made {', '.join(lost)} to put an alias there, and"
-            " Vault does not have that value. To keep it, give the entry another `alias`."
-            f" If nobody needs it once the services have left it, repeat `adopt` with `{options}`"
+            " Vault does not have that value. To keep it, give the entry another `alias`, and name"
+            " that in your stack files. If nobody needs it once the services have left it, repeat"
+            f" `adopt` with `{options}`"
         )
     return tuple(comparisons)
 

@@ -37,6 +37,7 @@ from bridge.decide.versions.commands import (
     merge_with_pending,
     quarantines_lifted_by,
 )
+from bridge.decide.versions.databases import database_values, databases_against_deploy_of
 from bridge.decide.versions.late_writes import unmirrored_vault_versions
 from bridge.decide.versions.notices import why_resync_is_impossible
 from bridge.decide.versions.pairs import would_break_pair
@@ -458,6 +459,7 @@ class Operator:
         is_for_damage = is_plain and self._approves_damage(name, view, fresh)
         held, restarts = self._services_awaiting_restart(name, view, fresh, is_plain=is_plain)
         if is_plain and not (is_for_damage or restarts):
+            self._refuse_if_held_with_other_secret(name, view)
             self._require_waves_or_windows(name, all_waves=False, outside_windows=False)
         terms = Approval(
             version=0,
@@ -499,6 +501,20 @@ class Operator:
             for n, approval in approvals.items()
         ]
         return "\n".join((*lines, *unchecked, *warnings))
+
+    def _refuse_if_held_with_other_secret(self, name: str, view: SwarmView) -> None:
+        secret = self._secret_named(name, view)
+        newest = version_to_approve(self._versions_of_secret(view, name))
+        if secret is None or newest is None or self._desired.max_services is not None:
+            return
+        databases = database_values(resolve_without_vault(self._desired, view), view).get(
+            secret.source, ()
+        )
+        for database in databases_against_deploy_of(newest, databases, view):
+            raise RequestRefused(
+                f"{name} is held with {database.secret}, which the database {database.service} has",
+                hint=f"run {self._spelling.command('approve', database.secret)}",
+            )
 
     def _approves_damage(self, name: str, view: SwarmView, fresh: VaultReadAnswer) -> bool:
         """Return whether a plain approval can only be for a value that is damaged, or no pair.
@@ -919,7 +935,7 @@ def _restart_message(
 ) -> str:
     names = ", ".join(services)
     if approval.restarts:
-        return f"That restarts {names}, although a restart may do harm."
+        return f"That ends the hold of {names}, although a restart may do harm."
     return f"A restart may harm {names}. That needs a further {spelling.command('approve', name)}."
 
 

@@ -11,6 +11,7 @@ from textwrap import indent
 from typing import Any
 
 from bridge import encode
+from bridge.decide.services.restart_harm import STARTS_FIRST, Harm
 from bridge.encode.yaml import escape_dollars, inline
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.swarm.view import group_by_key
@@ -35,6 +36,7 @@ class ServiceToEdit:
         image: The ``Config`` of its image.
         secrets: The name of the Docker secret for each variable.
         hidden: The values that must not be printed.
+        harms: What the restart by this edit could do to its data.
     """
 
     spec: Json = field(repr=False)
@@ -42,6 +44,7 @@ class ServiceToEdit:
     has_shell: bool
     secrets: Mapping[str, str]
     hidden: Collection[str] = field(repr=False)
+    harms: Sequence[Harm] = ()
 
     @property
     def stack(self) -> str:
@@ -142,12 +145,33 @@ def _stack_file_lines(stack: str, services: Sequence[ServiceToEdit]) -> Iterator
         if not service.has_shell:
             yield "    volumes:"
             yield f"      - {_STATIC_SHELL}:{_SHELL}:ro"
+        yield from (f"    {line}" for line in _lines_that_keep_data(service.harms))
         yield "    secrets:"
         for variable, secret in service.secrets.items():
             yield f"      - {inline({'source': secret, 'target': variable})}"
     yield "secrets:"
     for secret in sorted({secret for each in services for secret in each.secrets.values()}):
         yield f"  {inline(secret)}: {{external: true}}"
+
+
+def _lines_that_keep_data(harms: Sequence[Harm]) -> Iterator[str]:
+    yield from _comments_on_harms(harms)
+    deploy: dict[str, Any] = {}
+    if STARTS_FIRST in harms:
+        deploy = {key: {"order": "stop-first"} for key in ("update_config", "rollback_config")}
+    if constraints := [harm.constraint for harm in harms if harm.constraint]:
+        deploy["placement"] = {"constraints": constraints}
+    if deploy:
+        yield "deploy:"
+        yield from (f"  {key}: {inline(value)}" for key, value in deploy.items())
+
+
+def _comments_on_harms(harms: Sequence[Harm]) -> Iterator[str]:
+    for harm in harms:
+        if harm.constraint or harm == STARTS_FIRST:
+            yield f"# This edit also prevents a loss of data: {harm.cause}."
+        else:
+            yield f"# FIRST {harm.cure}. Otherwise this edit may lose data: {harm.cause}."
 
 
 def _update_command(service: ServiceToEdit) -> str:
@@ -158,9 +182,16 @@ def _update_command(service: ServiceToEdit) -> str:
         words += ("--env-rm", variable, "--secret-add", f"source={secret},target={variable}")
     if not service.has_shell:
         words += ("--mount-add", f"type=bind,source={_STATIC_SHELL},target={_SHELL},readonly")
+    if STARTS_FIRST in service.harms:
+        words += ("--update-order", "stop-first", "--rollback-order", "stop-first")
+    words += (f"--constraint-add={harm.constraint}" for harm in service.harms if harm.constraint)
     for option, command in options.items():
         if command:
             words += (option, encode.shell(*command))
     name = service.spec["Name"]
     note = f", with its present word for {_HIDDEN}" if _HIDDEN in " ".join(words) else ""
-    return f"# {name} has no stack file, so run this{note}:\n{encode.shell(*words, name)}"
+    comments = (
+        *_comments_on_harms(service.harms),
+        f"# {name} has no stack file, so run this{note}:",
+    )
+    return "\n".join((*comments, encode.shell(*words, name)))

@@ -146,3 +146,26 @@ def test_variables_that_differ_are_not_copied_to_one_path(lab):
     lab.rotate("key")  # which is the first version only if nothing was copied
     assert lab.vault.get(f"{lab.mount}/data/key")["metadata"]["version"] == 1
     assert "does not have this value" in as_operator(lab, "adopt", "--copy", code=3)[0]
+
+
+@pytest.mark.delivery
+def test_the_edit_keeps_a_service_with_its_volume(two_node_lab):
+    lab = two_node_lab
+    web, volume = lab.name("web"), {"Type": "volume", "Source": "uploads", "Target": "/uploads"}
+    lab.swarm.create_service(web, replicas=1, Env=[f"API_KEY={lab.canary()}"], Mounts=[volume])
+    lab.swarm.wait_running(web, 1)
+    lab.swarm.run(web, "sh", "-c", "echo kept | tee /uploads/file")
+    options = ("--mount", lab.mount, "--path", "{name}", "--no-services")
+    (entry,) = yaml.safe_load(as_operator(lab, "config", "convert", *options)[0])[
+        "secrets"
+    ].values()
+    lab.secret("key", {}, **entry)
+    (edit,) = json.loads(as_operator(lab, "adopt", "--copy", "--json")[0])["edits"]
+    assert "RestartUnsafe" in lab.run("adopt").stderr
+
+    lab.cli("sync")
+    script = edit.replace("docker service update", "docker service update -q --no-resolve-image")
+    environ = {"DOCKER_HOST": lab.swarm.host, "PATH": "/usr/local/bin:/usr/bin:/bin"}
+    subprocess.run(["sh", "-c", script], env=environ, check=True)
+    assert lab.swarm.run(web, "cat", "/uploads/file") == ["kept\n"]
+    assert "RestartUnsafe" not in lab.cli("check", code=None)

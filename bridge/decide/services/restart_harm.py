@@ -7,7 +7,7 @@ read a value only at its first set-up. The cycle and all commands ask ``restart_
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bridge.decide.versions.databases import (
     database_values,
@@ -31,14 +31,17 @@ class Harm:
 
     Attributes:
         safe_if, approve_if: When `restart: safe` is right, and when `approve` is.
+        constraint: The placement constraint that is its cure, if there is one.
     """
 
     cause: str
     cure: str
     safe_if: str
     approve_if: str
+    constraint: str | None = None
 
 
+_PAGE = "reference/holds.md#a-restart-that-may-do-harm"
 _OWN_SECRET = "give it a secret that the bridge does not manage"  # noqa: S105 a message
 _SHARED, _SHARED_ONCE = "two tasks can share its files", "two tasks can share its files this once"
 
@@ -77,14 +80,16 @@ STOPS_SLOWLY = Harm(
 
 
 def _loses_volume(nodes: Collection[str]) -> Harm:
+    constraint = f"node.hostname == {min(nodes)}" if len(nodes) == 1 else None
     cure = "give it a placement constraint that only the nodes with its data meet"
-    if len(nodes) == 1:
-        cure = f"give it the placement constraint `node.hostname == {min(nodes)}`"
+    if constraint:
+        cure = f"give it the placement constraint `{constraint}`"
     return Harm(
         cause="its next task could start on another node, where its local volume would be empty",
         cure=cure,
         safe_if="it can start with an empty volume",
         approve_if="it can start with an empty volume this once",
+        constraint=constraint,
     )
 
 
@@ -104,17 +109,24 @@ def restart_harms(
     risks = service.restart_risks
     if risks is NO_RISKS or not may_restart_do_harm(service, desired, swarm):
         return []
-    harms = _harms_to_mounts(service, swarm)
     if is_leased_login(secret):
-        return harms  # a guess must not let a login expire
+        return _harms_to_mounts(service, swarm)  # a guess must not let a login expire
+    harms = harms_to_data(service, desired, swarm)
     if risks.seems_vault:
         harms.append(SEALS_VAULT)
-    if seems_database(service, swarm):
-        if not risks.keeps_database:
-            harms.append(LOSES_DATABASE)
-        is_value = any(not (version and is_certificate_or_key(version, file)) for file in files)
-        if is_value and not secret.leased:
-            harms.append(KEEPS_FIRST_VALUE)
+    is_value = any(not (version and is_certificate_or_key(version, file)) for file in files)
+    if is_value and not secret.leased and seems_database(service, swarm):
+        harms.append(KEEPS_FIRST_VALUE)
+    return harms
+
+
+def harms_to_data(service: Service, desired: Desired, swarm: SwarmView) -> list[Harm]:
+    """Return the harms of any restart to a service's data, even with the same values."""
+    if not may_restart_do_harm(service, desired, swarm):
+        return []
+    harms = _harms_to_mounts(service, swarm)
+    if seems_database(service, swarm) and not service.restart_risks.keeps_database:
+        harms.append(LOSES_DATABASE)
     return harms
 
 
@@ -159,14 +171,29 @@ def describe_harms(service: str, harms: Collection[Harm]) -> str:
     return f"{causes}. If {safe_if}, set `rollout.services.{service}.restart: safe`"
 
 
-def steps_against_harms(service: str, harms: Collection[Harm], approve: Command) -> Steps:
-    """Return the ways to end the hold, the safest first."""
+def steps_that_prevent_harms(service: str, harms: Collection[Harm]) -> Steps:
+    """Return the changes to a service after which no rotation is held."""
     cure = f"change {service}: {_join(harm.cure for harm in harms)}"
-    steps = [Step(cure, page="reference/holds.md#a-restart-that-may-do-harm")]
+    steps = (Step(cure, page=_PAGE),)
     if {SEALS_VAULT, KEEPS_FIRST_VALUE, LOSES_DATABASE}.isdisjoint(harms):
-        steps.append(Step("add `:ro` to its mounts", when="it only reads them"))
-    approve_if = _join(harm.approve_if for harm in harms)
-    return (*steps, Step("allow the restart for this version", approve, when=approve_if))
+        return (*steps, Step("add `:ro` to its mounts", when="it only reads them"))
+    return steps
+
+
+def steps_against_harms(service: str, harms: Collection[Harm], approve: Command) -> Steps:
+    """Return the ways to end the hold of a version, the safest first."""
+    if KEEPS_FIRST_VALUE not in harms:
+        approve_if = _join(harm.approve_if for harm in harms)
+        allow = Step("allow the restart for this version", approve, when=approve_if)
+        return (*steps_that_prevent_harms(service, harms), allow)
+    # No change to the service makes its database accept the value.
+    others = [harm for harm in harms if harm != KEEPS_FIRST_VALUE]
+    text = (
+        f"set the new value in {service}'s database, and approve it at once, since new logins fail"
+        " until the clients have it"
+    )
+    allow = Step(text, approve, page=_PAGE, then=bool(others))
+    return (steps_that_prevent_harms(service, others)[0], allow) if others else (allow,)
 
 
 def _join(clauses: Iterable[str]) -> str:
@@ -174,12 +201,17 @@ def _join(clauses: Iterable[str]) -> str:
 
 
 def services_harmed_by_rotation(
-    secret: DesiredSecret, desired: Desired, swarm: SwarmView, adopted: Collection[str] = ()
+    secret: DesiredSecret,
+    desired: Desired,
+    swarm: SwarmView,
+    adopted: Collection[str] = (),
+    moving_in: Collection[str] = (),
 ) -> Iterator[tuple[Service, list[Harm]]]:
     """Yield each service that the next version of a secret may harm, with the harms.
 
     Args:
         adopted: Ids of further Docker secrets that are about to become versions of the secret.
+        moving_in: Names of further services, which are about to get it in place of a variable.
     """
     versions = swarm.versions_of(desired.instance, secret.name)
     own_ids = {*(each.id for each in versions), *swarm.ids_being_adopted(secret.name), *adopted}
@@ -188,6 +220,8 @@ def services_harmed_by_rotation(
         if service.restart_risks is NO_RISKS:
             continue
         files = _files_of_secret(service, secret, own_ids, swarm)
+        if not files and service.name in moving_in:
+            files = set(secret.names)
         if files and (harms := restart_harms(service, secret, newest, files, desired, swarm)):
             yield service, harms
 
@@ -227,8 +261,8 @@ def services_awaiting_restart(
         for service, _ in services_harmed_by_rotation(secret, desired, swarm)
         if newest is None or _may_need_update(service, newest, swarm)
     }
-    databases = database_values(desired, swarm).get(secret.source, ())
-    names.update(d.service for d in databases if d.secret == secret.name and d.is_outdated)
+    databases = database_values(replace(desired, secrets=(secret,)), swarm).get(secret.source, ())
+    names.update(database.service for database in databases if database.is_outdated)
     return sorted(names)
 
 

@@ -197,6 +197,8 @@ def test_clients_are_held_through_another_entry_for_the_same_field():
     assert stack.swarm.value(stack.id_of("url")) == before[1]
     url_condition = next(each for each in stack.plan.conditions if each.name == "url")
     assert "`vault-bridge approve db`" in next_step(url_condition)
+    with pytest.raises(RequestRefused, match="held with db"):
+        stack.approve("url")
     stack.approve()
     assert stack.values == ["p2", "postgresql://other:p2@db", "other"]
 
@@ -289,6 +291,19 @@ def test_of_several_files_only_those_of_the_database_are_held(rotated, is_held):
     shop.patch(KEY="key-3")
     assert shop.mounted("pay") == {"KEY": "key-3"}
     assert shop.mounted("db") == shop.mounted("api") == {"DB": "db-1"}
+
+
+def test_the_approval_of_a_trees_secret_works_while_its_database_is_removed():
+    shop = Shop()
+    shop.services["api"] = shop.deploy("api", "DB")
+    shop.swarm.edit(shop.services["db"], make_database)
+    shop.cycles_come_to_rest()
+    shop.swarm.remove_service(shop.services["db"])
+    shop.patch(DB="new")
+    assert shop.mounted("api") == {"DB": "db-1"}
+    Operator(shop.swarm, shop.desired, clock=shop.clock).approve("shop_api", "")
+    shop.cycles_come_to_rest()
+    assert shop.mounted("api") == {"DB": "new"}
 
 
 def test_members_of_a_cluster_with_secrets_of_their_own_are_updated_in_turn():

@@ -2,6 +2,7 @@
 
 import shutil
 import subprocess
+from dataclasses import replace
 from types import SimpleNamespace
 from urllib.parse import parse_qs, unquote, urlsplit
 
@@ -10,6 +11,7 @@ import yaml
 from click.testing import CliRunner
 
 from bridge.cli import cli
+from bridge.decide.services.restart_harm import LOSES_DATABASE, STARTS_FIRST, STOPS_SLOWLY
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.content.payload import render
 from bridge.operate.variables import variables_by_secret
@@ -237,3 +239,22 @@ def test_the_script_fails_without_a_program_and_prints_no_value(command, tmp_pat
     result = subprocess.run(["sh", "-c", script, "KEY", *command], capture_output=True, check=False)
     assert (result.returncode, result.stdout) == (2, b"")
     assert b"`command`" in result.stderr
+
+
+def test_the_edit_of_a_stack_prevents_the_harms_that_it_can():
+    spec = {
+        "Name": "shop_db",
+        "Labels": {"com.docker.stack.namespace": "shop"},
+        "TaskTemplate": {"ContainerSpec": {}},
+    }
+    harms = [STARTS_FIRST, STOPS_SLOWLY, replace(LOSES_DATABASE, constraint="node.hostname == a")]
+    service = ServiceToEdit(
+        spec=spec, image={}, has_shell=True, secrets={"KEY": "key"}, hidden=(), harms=harms
+    )
+    (text,) = describe_edits([service])
+    assert yaml.safe_load(text)["services"]["db"]["deploy"] == {
+        "update_config": {"order": "stop-first"},
+        "rollback_config": {"order": "stop-first"},
+        "placement": {"constraints": ["node.hostname == a"]},
+    }
+    assert "FIRST give it `stop_grace_period: 50s`" in text
