@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from bridge.errors import ContentRefused
-from bridge.keys.base import KeyErrors
+lazy from bridge.keys.base import KeyErrors
 lazy from bridge.model.content.template import render_template, template_error
 
 
