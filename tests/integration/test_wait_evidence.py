@@ -86,7 +86,9 @@ def test_a_kept_file_keeps_no_destroyed_password(lab, order):
     tasks = [task["ID"] for task in lab.swarm.tasks(lab.name("user"))]
     lab.rotate("key", user="shop")
     wait(lab, *UNUSED)
-    assert lab.status()["key"]["unused"] == stored(lab)["unused"] == [1]
+    status = lab.status()["key"]
+    assert status["unused"] == stored(lab)["unused"] == []  # its user name is still in use
+    assert status["unused_fields"] == {"v1": ["password"]}
 
     lab.vault.put(f"{lab.mount}/destroy/key", versions=[1])
     for _ in ("the previous spec lets go of it", "the kept file stands in for another version"):
