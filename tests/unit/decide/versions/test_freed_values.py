@@ -37,8 +37,8 @@ def test_swapped_values_are_not_freed(form):
     assert app.revocable == set()
     assert app.published()
     for status in app.published():
-        assert "unused" not in (status.former, status.before_since, *status.summary.split())
-        assert not status.freed
+        assert "unused" not in (status.former, *status.summary.split())
+        assert not any(outcome.freed or outcome.state == "done" for outcome in status.outcomes)
 
     app.delete(1)
     app.rotate("app", note="the swap can no longer be read")
