@@ -29,6 +29,7 @@ READERS = {
     "rollout/assessing/status.py",
     "rollout/judging/verdict.py",
     "rollout/units.py",
+    "status/progress.py",  # only to show when a rollout began
     "versions/late_writes.py",
     "versions/operators.py",
 }
