@@ -73,7 +73,7 @@ def next_memory(
         else t
         for t in targets
     ]
-    events = [event for version in context.own_versions for event in version.events]
+    events = [(v.id, date) for v in context.own_versions for date in v.timer_starts]
     events += job_change_times(context.swarm)
     # Vault versions that could not be mirrored in this cycle, because of their content.
     refused = {

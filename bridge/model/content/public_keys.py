@@ -58,6 +58,9 @@ NO_KEYS = FileKeys()
 KeysByFile = Mapping[str, FileKeys]
 """The keys of a version. Files without a public key or a loadable block are left out."""
 
+_NO_FILES: KeysByFile = frozendict()
+"""Shared by all versions without keys, which is most of them."""
+
 
 def write_keys(keys: KeysByFile | None) -> str:
     """Serialise a version's label ``keys``. None says that its files cannot be judged."""
@@ -68,7 +71,7 @@ def write_keys(keys: KeysByFile | None) -> str:
 def read_keys(text: str) -> KeysByFile | None:
     """Parse a version's label ``keys``; return None if it is damaged, or says nothing."""
     try:
-        return {
+        keys = {
             file: FileKeys(
                 certificates=tuple(map(str, raw["certificates"])),
                 private_keys=tuple(map(str, raw["private_keys"])),
@@ -80,6 +83,7 @@ def read_keys(text: str) -> KeysByFile | None:
         }
     except PARSE_ERRORS:
         return None
+    return keys or _NO_FILES
 
 
 def paired_keys[File](files: Mapping[File, FileKeys]) -> set[str]:

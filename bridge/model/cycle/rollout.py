@@ -67,6 +67,11 @@ class SecretChange:
         return self.record.unhealthy
 
     @property
+    def is_rollback(self) -> bool:
+        """Whether this rollout returns the service to a former version."""
+        return self.record.is_rollback
+
+    @property
     def is_repair(self) -> bool:
         """Whether this rollout is a repair, and not an ordinary update of a working service.
 

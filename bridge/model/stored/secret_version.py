@@ -137,9 +137,8 @@ class SecretVersion:
         order: The sort key: the identity's order, then ``remade``.
         rotation: The name of the rotation to this version: see ``rotation_name``.
         name: The name under which output shows it, such as ``v7``.
-        events: Pairs of its id and each of its dates that start a timer, in seconds since the
-            epoch. The dates come from the clocks of the engine, Vault or another bridge: see
-            ``Memory.event_time``.
+        timer_starts: Its dates that start a timer, in seconds since the epoch. They come from the
+            clocks of the engine, Vault or another bridge: see ``Memory.event_time``.
     """
 
     id: str
@@ -187,7 +186,7 @@ class SecretVersion:
     order: tuple[int, ...] = field(init=False, repr=False, compare=False)
     rotation: str = field(init=False, repr=False, compare=False)
     name: VersionName = field(init=False, repr=False, compare=False)
-    events: tuple[tuple[str, float], ...] = field(init=False, repr=False, compare=False)
+    timer_starts: tuple[float, ...] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         """Precompute what every cycle needs, since a version is cached until its labels change."""
@@ -210,8 +209,8 @@ class SecretVersion:
         texts += [block.at for block in self.blocks.values()]
         if self.leased:
             texts += [self.leased.retiring, *self.leased.earlier_losses]
-        timer_starts = frozenset((self.created, *(parse_seconds(text) for text in texts if text)))
-        object.__setattr__(self, "events", tuple((self.id, date) for date in timer_starts))
+        dates = {self.created, *(parse_seconds(text) for text in texts if text)}
+        object.__setattr__(self, "timer_starts", tuple(dates))
 
     @property
     def files(self) -> dict[str, StoredFile]:

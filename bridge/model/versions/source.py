@@ -16,7 +16,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
-from functools import total_ordering
+from functools import lru_cache, total_ordering
 from typing import Any, ClassVar, Protocol
 
 from bridge.model.reasons import Reason
@@ -325,13 +325,19 @@ def source_type(key: str) -> type[Source] | None:
     return next((kind for kind in _KINDS if getattr(kind, "key", None) == key), None)
 
 
+@lru_cache(maxsize=256)
+def _shared(text: str) -> str:
+    """Return one object for equal texts: thousands of versions name the same few mounts."""
+    return text
+
+
 def source_from_label(label: Mapping[str, Any]) -> Source:
     """Return the source that a label describes.
 
     Raises:
         KeyError: The label has no mount, or matches no known kind.
     """
-    namespace, mount = str(label.get("namespace", "")), str(label["mount"])
+    namespace, mount = _shared(str(label.get("namespace", ""))), _shared(str(label["mount"]))
     for kind in _KINDS:
         source = kind.from_label(namespace, mount, label)
         if source is not None:

@@ -1,6 +1,6 @@
 """The step of a cycle that adds to each secret's condition how far its versions have come."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import repeat
@@ -132,7 +132,7 @@ def _delivery_facts(
     swarm, secret = context.swarm, row.target.secret if row.target else None
     rotate_on = secret.lease.rotate_on if secret else None
     seen = _current_write(context.vault.result_for(rotate_on or source))
-    ids = [version.id for version in versions]
+    ids = tuple(version.id for version in versions)
     is_queued = any(hold.waits and hold.service for hold in row.holds)
     crash_loops = map(obstacles.crash_loop_obstacle, versions, repeat(context))
     return Delivery(
@@ -143,11 +143,16 @@ def _delivery_facts(
         seen=seen,
         current_id=next((v.id for v in versions if source.leased or write_of(v) == seen), ""),
         has_precheck=bool(secret and secret.precheck),
-        in_tasks=tuple(filter(swarm.secret_ids_of_live_tasks.__contains__, ids)),
-        in_specs=tuple(filter(swarm.services_by_secret.__contains__, ids)),
-        in_use=tuple(filter(swarm.used_secret_ids.__contains__, ids)),
+        in_tasks=_ids_among(ids, swarm.secret_ids_of_live_tasks),
+        in_specs=_ids_among(ids, swarm.services_by_secret),
+        in_use=_ids_among(ids, swarm.used_secret_ids),
         outside_vault=tuple(_ids_outside_vault(source, versions, context)),
     )
+
+
+def _ids_among(ids: tuple[str, ...], others: Container[str]) -> tuple[str, ...]:
+    among = tuple(filter(others.__contains__, ids))
+    return ids if among == ids else among  # one tuple serves all, and each secret keeps three
 
 
 def _current_write(document: object) -> Version | None:
@@ -303,5 +308,5 @@ def _is_rolling_back(status: RolloutStatus | None) -> bool:
     if status is None:
         return False
     if status.phase == Phase.BAKING:
-        return any(change.record.is_rollback for change in status.changes)
+        return any(change.is_rollback for change in status.changes)
     return status.phase in (Phase.ROLLING_BACK, Phase.UNKNOWN)
