@@ -140,7 +140,7 @@ def _describe_type(
         item, models = _describe_type(schema, field["items"], (*keys[:-1], f"{keys[-1]}[]"))
         plural = item.replace("a list", "lists", 1)
         if plural == item and item.startswith("a "):
-            plural = f"{item.removeprefix('a ')}s"
+            plural = " or ".join(f"{each.removeprefix('a ')}s" for each in item.split(" or a "))
         return f"a list of {plural}", models
     if isinstance(field.get("additionalProperties"), dict):
         item, models = _describe_type(schema, field["additionalProperties"], (*keys, "*"))

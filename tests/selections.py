@@ -67,6 +67,7 @@ SIMULATIONS = frozenset(
         "decide/versions/test_content_age.py",
         "decide/versions/test_damaged.py",
         "decide/versions/test_fields.py",
+        "decide/versions/test_prechecks.py",
         "operate/test_from_vault.py",
         "operate/test_rollback_target.py",
         "report/vault_status/test_reused_projection.py",

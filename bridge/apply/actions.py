@@ -32,6 +32,7 @@ from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_templa
 from bridge.apply.key_labels import KeyLabeller
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
+from bridge.apply.prechecks import Prechecker
 from bridge.apply.removal import SecretRemover
 from bridge.apply.version_reader import version_reader
 from bridge.decide.versions.docker_names import FieldNames
@@ -179,6 +180,7 @@ class Applier:
         self._remover = SecretRemover(
             self._swarm, instance=instance, read_swarm=read_swarm, clock=clock
         )
+        self._prechecker = Prechecker(clock)
         self.key_labeller = KeyLabeller(vault, self._swarm, clock)
         self.values = IssuedCredentialValues()
         self.field_names: FieldNames | None = None  # the loop sets it for each plan
@@ -318,7 +320,9 @@ class Applier:
         self._remover.discard_cached_swarm_read()
         match action:
             case CreateSecret():
-                return self._create_version(action)
+                return self._prechecker.outcome_while_waiting(action) or self._create_version(
+                    action
+                )
             case MintGeneration():
                 return self._lease_manager.issue(action)
             case TendGeneration():
@@ -370,7 +374,11 @@ class Applier:
         if is_resync and (broken := broken_by_template(damage.flaws, fields)):
             message = describe_flaws(broken)
             return self._outcome_for_refused_content(action, Reason.TEMPLATE_FAILED, message)
-        labels = {**action.labels, **lease_labels, **damage.labels, KEYS: write_keys(version.keys)}
+        prechecked = self._prechecker.labels_or_outcome(action, version, self._read_version)
+        if isinstance(prechecked, Outcome):
+            return prechecked
+        labels = {**action.labels, **lease_labels, **damage.labels, **prechecked}
+        labels[KEYS] = write_keys(version.keys)
         return self._create_secrets_with_history_labels(action, version, labels, comparer)
 
     def _create_secrets_with_history_labels(

@@ -9,10 +9,7 @@ from bridge.check.credentials import (
     check_rights_for_credentials_without_entry,
     check_windows,
 )
-from bridge.check.logins_and_probes import (
-    check_precheck_database_drivers,
-    check_precheck_databases_are_reachable,
-)
+from bridge.check.logins_and_probes import check_prechecks
 from bridge.check.outputs import (
     check_access_to_requests_in_vault,
     check_audit,
@@ -44,8 +41,7 @@ def check(
     if settings.http:
         yield from check_http(settings.http)
     yield from check_notification_urls(settings.notify)
-    yield from check_precheck_database_drivers(desired)
-    yield from check_precheck_databases_are_reachable(desired)
+    yield from check_prechecks(desired)
     yield from check_templates_read_fields(desired)
     with (
         closing(Vault.for_command(settings.vault)) as vault,

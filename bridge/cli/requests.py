@@ -432,7 +432,7 @@ def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str
 @click.argument("name", shell_complete=complete_configured_names)
 @click.argument("more", nargs=-1, metavar="[NAME]...", shell_complete=complete_configured_names)
 def retry(operator: Operator, *, name: str, reason: str, more: tuple[str, ...] = ()) -> str:
-    """Retry a failed or blocked rollout now.
+    """Retry a failed or blocked rollout, or a failed precheck, now.
 
     With several names, a service gets their versions in one update.
     """
@@ -485,8 +485,9 @@ def approve(
     That is the version which Vault has now, and never a later one.
     Without NAME, approve every version that waits for approval.
 
-    With NAME and neither option, it also accepts a value that is held as `ContentDamaged`. Once
-    the version waits for no other approval, it restarts the services held as `RestartUnsafe`.
+    With NAME and neither option, it also accepts a value that is held as `ContentDamaged`, or
+    whose `precheck` gets no answer. Once the version waits for no other approval, it restarts the
+    services held as `RestartUnsafe`.
     """
     return operator.approve(name, reason, all_waves=all_waves, outside_windows=outside_windows)
 

@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from bridge.config import schema
 from bridge.config.docker_context import docker_settings_from_environment
 from bridge.config.editor_schema import key_as_written, problems_from_pydantic
+from bridge.config.prechecks import prechecks_of
 from bridge.config.rules import config_warnings, conflicts
 from bridge.config.schema import apply_defaults, reserved_path_excludes
 from bridge.config.secret_keys import missing_field_error
@@ -28,7 +29,6 @@ from bridge.config.secrets import (
     Tree,
     conflicting_service_keys,
     listed_service_keys,
-    precheck_of,
     probes_of,
     service_rules,
     source_section_of,
@@ -283,7 +283,7 @@ def _build_desired_state(
         retain=Retain(document.retain.versions, document.retain.min_age),
         max_services=document.limits.max_services if document.limits else None,
         discovery=tuple(Grant(services, tuple(names)) for services, names in allowed.items()),
-        trees=tuple(_build_desired_tree(tree, document) for tree in document.trees),
+        trees=tuple(_build_desired_tree(tree, document, folder) for tree in document.trees),
         verify=probes_of(document.verify, folder),
         vault_address=document.vault.address,
     )
@@ -313,7 +313,9 @@ def _build_desired_secret(
         lease=_build_lease_rules(secret.lease, namespace) if secret.lease else _NO_LEASE,
         max_age=_effective_max_age(secret, document),
         waves=_build_waves(secret.rollout) if secret.rollout else None,
-        precheck=precheck_of(secret.precheck, folder) if secret.precheck else None,
+        prechecks=prechecks_of(
+            secret.precheck, folder, field=content.field, is_issued=kind.source_type.leased
+        ),
         aliases=tuple(_file_and_alias_pairs(name, secret, document)),
         stack_keys=_pairs_of(secret.stack_keys),
         adopt_names=tuple(secret.adopt_names),
@@ -366,7 +368,7 @@ def _file_and_alias_pairs(
             yield file, docker_base_name_of_file(name, file) if wanted is True else wanted
 
 
-def _build_desired_tree(tree: Tree, document: schema.Document) -> DesiredTree:
+def _build_desired_tree(tree: Tree, document: schema.Document, folder: Path) -> DesiredTree:
     (kind,) = kinds.TREES
     own_patterns = reserved_path_excludes(f"{tree.kv.mount}/{tree.kv.prefix}", document)
     content = _build_content_settings(tree, tree, field=tree.field)
@@ -382,6 +384,7 @@ def _build_desired_tree(tree: Tree, document: schema.Document) -> DesiredTree:
         mirror_all=tree.mirror == "always",
         max_age=_effective_max_age(tree, document),
         alias=document.defaults.alias if tree.alias is None else tree.alias,
+        prechecks=prechecks_of(tree.precheck, folder, field=tree.field),
     )
 
 

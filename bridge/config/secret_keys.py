@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from bridge.config.prechecks import precheck_key_errors
 from bridge.keys.base import KeyErrors
 from bridge.model.configuration.desired import Content
 from bridge.sources import kinds
@@ -46,7 +47,9 @@ def _source_errors(secret: Mapping[str, Any]) -> KeyErrors:
         leased = ", ".join(f"`{each.key}`" for each in kinds.KINDS if each.source_type.leased)
         yield ("lease",), f"a version from `{kind.key}` has no lease: this is for {leased}"
     if "precheck" in secret and not kind.takes_precheck:
-        yield ("precheck",), "it is for `database` and `static`: leave this out"
+        yield ("precheck",), "it is for `kv`, `database` and `static`: leave this out"
+    elif "precheck" in secret:
+        yield from precheck_key_errors(secret["precheck"], is_issued=kind.source_type.leased)
 
 
 def _all_files_errors(secret: Mapping[str, Any]) -> KeyErrors:
@@ -99,7 +102,8 @@ def tree_key_errors(tree: Mapping[str, Any]) -> KeyErrors:
     """Yield the errors of a tree, which are those of a KV secret with ``field`` one level up."""
     secret = {**tree, "kv": {"field": tree["field"]} if tree.get("field") else {}}
     errors = _all_files_errors(secret) if tree.get("files") else Kv().content_errors(secret)
-    return ((key[-1:], message) for key, message in errors)
+    yield from ((key[-1:], message) for key, message in errors)
+    yield from precheck_key_errors(tree.get("precheck"), is_issued=False)
 
 
 def missing_field_error(kind: AnyKind, content: Content) -> str:

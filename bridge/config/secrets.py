@@ -4,16 +4,15 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from pathlib import Path
 from typing import Annotated, Any, Literal, cast
-from urllib.parse import unquote, urlsplit
 
 from pydantic import AfterValidator, BeforeValidator, Field, WrapValidator, create_model
 
+from bridge.config.prechecks import Prechecks
 from bridge.config.secret_keys import file_key_errors, secret_key_errors, tree_key_errors
 from bridge.keys.base import KeyErrors, Model, ModelWithRules, Text, default_of
 from bridge.keys.locations import resolve_path_in_folder
 from bridge.keys.values import (
     Count,
-    DatabaseUrl,
     Digits,
     Duration,
     FileTarget,
@@ -35,7 +34,7 @@ from bridge.model.configuration.desired import (
     ServiceRule,
 )
 from bridge.model.configuration.desired import Tree as DesiredTree
-from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
+from bridge.model.configuration.probe import Probe
 from bridge.model.versions.names import is_valid_alias, is_valid_name
 from bridge.sources.kind import AnyKind
 from bridge.sources.kv.kind import KvTreeSection
@@ -143,53 +142,6 @@ class Verify(ModelWithRules):
         for key in ("expect", "ca_file"):
             if key in given and "http" not in given:
                 yield (key,), "this is for `http`"
-
-
-class Login(Model):
-    """The database at which each new credential is tested before a service gets it."""
-
-    url: DatabaseUrl
-    """`postgresql://HOST:PORT/DATABASE`, or `mysql://HOST:PORT/DATABASE`, also for MariaDB. Leave
-    out user and password: they come from Vault.
-    """
-    sslmode: Literal["disable", "prefer", "require", "verify-full"] | None = None
-    """TLS mode of the connection, as in libpq. Default: `verify-full` with a `ca_file`, else
-    `prefer`.
-    """
-    ca_file: Text | None = None
-    """PEM file of a private CA."""
-    interval: Interval = default_of(Precheck, "every")
-    """How often each valid credential is tested again. One that the database refuses is replaced.
-    """
-
-
-def _expand_bare_url_to_mapping(value: object) -> object:
-    return {"url": value} if isinstance(value, str) else value
-
-
-PrecheckSectionOrUrl = Annotated[
-    Login, BeforeValidator(_expand_bare_url_to_mapping, json_schema_input_type=str | Login)
-]
-"""A ``precheck`` section, or just its URL."""
-
-
-def precheck_of(login: Login, folder: Path) -> Precheck:
-    """Convert a ``precheck`` section; a relative path is resolved against ``folder``."""
-    parts = urlsplit(login.url)
-    engine = Engine.POSTGRESQL if parts.scheme.startswith("postgres") else Engine.MYSQL
-    default = Tls.VERIFY_FULL if login.ca_file else default_of(Precheck, "tls")
-    return Precheck(
-        engine=engine,
-        host=parts.hostname or "",
-        port=parts.port or PORTS[engine],
-        database=unquote(parts.path.strip("/")),
-        tls=Tls(login.sslmode) if login.sslmode else default,
-        ca_file=resolve_path_in_folder(folder, login.ca_file),
-        every=login.interval,
-    )
-
-
-PORTS = {Engine.POSTGRESQL: 5432, Engine.MYSQL: 3306}
 
 
 def probes_of(verify: Mapping[str, Verify], folder: Path) -> tuple[Probe, ...]:
@@ -340,10 +292,9 @@ class Secret(ModelWithRules):
 
     lease: Lease | None = None
     """When a new generation is issued and the former one revoked. Not for `kv`."""
-    precheck: PrecheckSectionOrUrl | None = None
-    """For `database` and `static`: a database URL, as in `postgresql://db.example.net:5432/shop`.
-    The bridge tests each new credential by logging in there, before a service gets it and every
-    minute afterwards.
+    precheck: Prechecks | None = None
+    """For `kv`, `database` and `static`: the server that must accept each new value before a
+    service gets it, as in `postgresql://shop@db:5432/shop`. For `kv`, a list names several.
     """
     format: Literal["raw", "json", "dotenv", "pkcs12"] | None = None
     """`raw` takes one field as it is and is the default; `json` and `dotenv` take all fields;
@@ -514,6 +465,8 @@ class Tree(ModelWithRules):
     """Maximum number of paths. Above it, nothing new is mirrored."""
     max_age: MaxAge | None = None
     """As for one secret."""
+    precheck: Prechecks | None = None
+    """As for one secret. It applies to each path."""
     alias: bool | None = None
     """As for one secret; each has its own name. For a stack's first deploy the alias must exist
     already, so set `mirror: always`."""

@@ -17,7 +17,6 @@ from bridge.keys.locations import (
     proxy_url,
     server_name,
     split_url,
-    url_error,
     vault_address,
     vault_path,
 )
@@ -121,19 +120,6 @@ def _parse_role_name(value: str) -> str:
 def _validate_probe_url(value: str) -> str:
     split_url(value, "https://shop.example.net/healthz", HTTP, "since no credential is sent")
     return value
-
-
-def _validate_database_url(value: str) -> str:
-    example = "postgresql://db.example.net:5432/shop"
-    parts = split_url(value, example, _DATABASES, "whom Vault makes")
-    if parts.query or parts.fragment:
-        raise url_error(example, "leave out the options")
-    if parts.hostname and "," in parts.hostname:
-        raise url_error(example, "name one host, the one on which Vault makes the users")
-    return value
-
-
-_DATABASES = ("postgresql", "postgres", "mysql", "mariadb")
 
 
 def docker_host(value: str) -> str:
@@ -267,7 +253,6 @@ Address = Annotated[str, AfterValidator(http_address)]
 VaultAddress = Annotated[str, AfterValidator(vault_address)]
 ProxyUrl = Annotated[str, AfterValidator(proxy_url)]
 ServerName = Annotated[str, AfterValidator(server_name)]
-DatabaseUrl = Annotated[str, AfterValidator(_validate_database_url)]
 ProbeUrl = Annotated[str, AfterValidator(_validate_probe_url)]
 Listen = Annotated[str, BeforeValidator(_parse_listen_address)]
 DockerHost = Annotated[str, AfterValidator(docker_host)]

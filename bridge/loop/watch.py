@@ -23,7 +23,7 @@ from bridge.model.cycle.actions import (
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan, is_renewal
 from bridge.model.cycle.world import World
-from bridge.model.reasons import State
+from bridge.model.reasons import Reason, State
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.source import Source
@@ -295,7 +295,8 @@ class Observer:
     def invalidate_cache_after_actions(self, outcomes: Iterable[Outcome]) -> None:
         """Drop the cached state that these outcomes have changed, so that it is read again."""
         for outcome in outcomes:
-            if outcome.result == Result.MOVED and not is_renewal(outcome.action):
+            missed_nothing = is_renewal(outcome.action) or outcome.reason == Reason.VERIFYING
+            if outcome.result == Result.MOVED and not missed_nothing:
                 self.swarm.cache.invalidate_all()  # a change was missed, and there may be more
             match outcome.action:
                 case TendGeneration(step=CredentialStep.ROTATE) | MintGeneration(rotate=True):

@@ -23,6 +23,7 @@ from bridge.decide.inputs.trees import tree_that_provides_secret
 from bridge.decide.services.restart_harm import services_awaiting_restart
 from bridge.decide.versions.approvals import (
     damage_awaiting_approval,
+    failed_precheck,
     has_passed_limits,
     merge_with_earlier_approval,
     version_to_approve,
@@ -522,6 +523,8 @@ class Operator:
         A pipeline may approve each write for ``max_services``, before it writes the other half.
         """
         has_no_limit = self._desired.max_services is None
+        if failed_precheck(name, view):
+            return True
         if self._may_have_damaged_version(name, view, fresh):
             return has_no_limit  # even if no poll has seen the value yet
         newest = version_to_approve(view.versions_of(self._desired.instance, name))
@@ -544,7 +547,8 @@ class Operator:
         is_unmirrored = self._may_have_damaged_version(name, view, fresh)
         newest = None if is_unmirrored else version_to_approve(versions)
         held = services_awaiting_restart(secret, newest, self._desired, view)
-        if not (held and is_plain) or damage_awaiting_approval(name, view):
+        awaits_other = damage_awaiting_approval(name, view) or failed_precheck(name, view)
+        if not (held and is_plain) or awaits_other:
             return held, False
         if newest and would_break_pair(newest, view):
             return held, False
@@ -918,7 +922,9 @@ def _approval_message(
 ) -> str:
     line = f"Version {approval.version} of {name} may be rolled"
     verdict = damage_awaiting_approval(name, view)
-    if verdict and approval.covers(verdict.identity):
+    if approval.untested:
+        line += " untested, if the server of its precheck still cannot be asked"
+    elif verdict and approval.covers(verdict.identity):
         line += f", although {encode.line(verdict.message)}"
     elif approval.damaged:
         line += ", even if it looks damaged"

@@ -15,6 +15,7 @@ from typing import Any
 
 lazy import pg8000.native
 lazy import pymysql
+lazy import redis
 
 from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck, Tls
@@ -42,8 +43,8 @@ def log_in(precheck: Precheck, fields: Mapping[str, Any], *, worked_before: bool
     """Log in with a credential, and disconnect.
 
     Args:
-        fields: ``username`` and ``password``, as Vault returned them.
-        worked_before: Whether the server has accepted it from this host.
+        fields: Those that ``precheck`` names, as Vault returned them.
+        worked_before: Whether the server is known to let the user in from this host.
 
     Returns:
         The server's reason for refusing the credential; empty if it accepts it.
@@ -52,15 +53,13 @@ def log_in(precheck: Precheck, fields: Mapping[str, Any], *, worked_before: bool
         VaultRefused: ``PrecheckFailed``: the check was inconclusive. The server cannot be reached,
             is busy, or may not allow the bridge's host; or there is no password.
     """
-    user, password = str(fields.get("username", "")), str(fields.get("password", ""))
+    user = str(fields.get(precheck.user_field, "")) if precheck.user_field else precheck.user
+    password = str(fields.get(precheck.password_field, ""))
     if not password:
         hint = "take `precheck` out of its entry: it is for users with a password"
         raise _inconclusive_precheck_error(precheck, "the role makes no password", hint)
     try:
-        if precheck.engine == Engine.POSTGRESQL:
-            _log_in_to_postgresql(precheck, user, password)
-        else:
-            _log_in_to_mysql(precheck, user, password)
+        _LOGINS[precheck.engine](precheck, user, password)
     except _DatabaseLoginError as refusal:
         message = " ".join(mask_values(refusal.text, [password]).split())
         message = message.replace(user, MASK) if user else message
@@ -99,11 +98,11 @@ def _describe_connection_error(error: BaseException) -> str:
 
 
 def has_driver(engine: Engine) -> bool:
-    """Return whether the driver of a database is installed."""
-    return find_spec(_DRIVERS[engine]) is not None
+    """Return whether the driver of a server is installed, or none is needed."""
+    return engine not in _DRIVERS or find_spec(_DRIVERS[engine]) is not None
 
 
-_DRIVERS = {Engine.POSTGRESQL: "pg8000", Engine.MYSQL: "pymysql"}
+_DRIVERS = {Engine.POSTGRESQL: "pg8000", Engine.MYSQL: "pymysql", Engine.REDIS: "redis"}
 
 
 def _inconclusive_precheck_error(precheck: Precheck, cause: str, hint: str = "") -> VaultRefused:
@@ -180,7 +179,7 @@ def _log_in_to_mysql(precheck: Precheck, user: str, password: str) -> None:
     try:
         connection = pymysql.connect(
             user=user,
-            password=password,
+            password=password.encode(),  # the driver would encode a string as Latin-1
             host=precheck.host,
             port=precheck.port,
             database=precheck.database or None,
@@ -206,6 +205,43 @@ def _log_in_to_mysql(precheck: Precheck, user: str, password: str) -> None:
         text = "it takes this password over TLS only, or with the package `cryptography` installed"
         raise _DatabaseLoginError(text, of_credential=False) from None
     connection.close()
+
+
+_REDIS_REFUSALS = ("invalid username-password pair", "invalid password")
+"""The answers to a wrong login, since Redis 6 and before. A server may also have no password."""
+
+
+def _log_in_to_redis(precheck: Precheck, user: str, password: str) -> None:
+    """Log in to Redis or Valkey. No command follows, since the user may be allowed only a few."""
+    verifies = precheck.tls == Tls.VERIFY_FULL
+    options: dict[str, Any] = {"ssl_ca_certs": precheck.ca_file or None} if verifies else {}
+    connection: Any = (redis.SSLConnection if verifies else redis.Connection)(
+        host=precheck.host,
+        port=precheck.port,
+        db=int(precheck.database or 0),
+        username=user or None,
+        password=password,
+        socket_timeout=TIMEOUT,
+        protocol=2,
+        driver_info=None,
+        **options,
+    )
+    try:
+        connection.connect()
+    except (redis.AuthenticationError, redis.ResponseError) as error:
+        text = str(error)
+        raise _DatabaseLoginError(text, any(each in text for each in _REDIS_REFUSALS)) from None
+    except redis.RedisError as error:
+        raise error from error.__context__  # the driver's own type does not show the cause
+    finally:
+        connection.disconnect()
+
+
+_LOGINS = {
+    Engine.POSTGRESQL: _log_in_to_postgresql,
+    Engine.MYSQL: _log_in_to_mysql,
+    Engine.REDIS: _log_in_to_redis,
+}
 
 
 # --- whose fault an error of PostgreSQL, or of PgBouncer before it, is ----------------------------

@@ -5,6 +5,7 @@ import os
 import signal
 import subprocess
 import threading
+from collections.abc import Mapping
 
 import requests
 
@@ -60,27 +61,30 @@ class ProbeAttempt:
         return f"the command exited with code {code}" if code else ""
 
     def _request_url(self) -> str:
-        """Request the URL, without proxies, ``~/.netrc`` and redirects."""
         probe = self._probe
-        with requests.Session() as session:
-            session.trust_env = False
-            try:
-                if self._url.lower().startswith("https:"):
-                    session.mount("https://", TlsAdapter(client_context(probe.ca_file)))
-                with session.get(
-                    self._url,
-                    timeout=probe.timeout,
-                    allow_redirects=False,
-                    stream=True,
-                ) as answer:
-                    status = answer.status_code
-            except requests.exceptions.SSLError as error:
-                return f"the certificate of its URL is not accepted ({tls_failure_reason(error)})"
-            except requests.exceptions.Timeout:
-                return f"its URL did not answer within {probe.timeout:g} s"
-            except (requests.exceptions.RequestException, OSError, ValueError) as error:
-                return (
-                    "its URL cannot be reached "
-                    f"({tls_failure_reason(error) or type(error).__name__})"
-                )
+        status = request_status(self._url, ca_file=probe.ca_file, timeout=probe.timeout)
+        if isinstance(status, str):
+            return status
         return "" if status == probe.expect else f"its URL answered with status {status}"
+
+
+def request_status(
+    url: str, *, ca_file: str, timeout: float, headers: Mapping[str, bytes] | None = None
+) -> int | str:
+    """Send a GET without proxies, ``~/.netrc`` and redirects; return the status or an error."""
+    with requests.Session() as session:
+        session.trust_env = False
+        try:
+            if url.lower().startswith("https:"):
+                session.mount("https://", TlsAdapter(client_context(ca_file)))
+            with session.get(
+                url, headers=headers, timeout=timeout, allow_redirects=False, stream=True
+            ) as answer:
+                return answer.status_code
+        except requests.exceptions.SSLError as error:
+            return f"the certificate of its URL is not accepted ({tls_failure_reason(error)})"
+        except requests.exceptions.Timeout:
+            return f"its URL did not answer within {timeout:g} s"
+        except (requests.exceptions.RequestException, OSError, ValueError) as error:
+            cause = tls_failure_reason(error) or type(error).__name__
+            return f"its URL cannot be reached ({cause})"

@@ -92,7 +92,7 @@ class PeriodicLoginChecks:
         if not self._logins:
             return {}
         now = self._clock()
-        prechecks = {(secret.name, secret.source): secret.precheck for secret in secrets}
+        prechecks = {(secret.name, secret.source): secret.login_precheck for secret in secrets}
         refusals: dict[str, str] = {}
         by_database: dict[Precheck, list[_Login]] = {}
         for version in versions:

@@ -109,7 +109,7 @@ class Kind[S: Source, M: Model](ABC):
         source_type: The ``Source`` type of this kind.
         section: The model of the section below the key.
         credential_fields: The fields of each credential that it issues; empty if they are unknown.
-        takes_precheck: Whether its credentials are logins to a database.
+        takes_precheck: Whether a server can be asked if it accepts one of its values.
     """
 
     describes: ClassVar[str]

@@ -16,6 +16,7 @@ from bridge.decide.versions.approvals import (
     approval_of_next_generation,
     approval_of_waiting_version,
     damage_awaiting_approval,
+    failed_precheck,
     is_damage_approved,
     is_newer_than_mirrored,
 )
@@ -94,9 +95,10 @@ class ApprovalRequest:
         has followed the request. It is None if no version waits for an approval.
         """
         approval: Approval | ApprovalRefusal | None
-        damaged = damage_awaiting_approval(secret.name, self.swarm) if secret else None
-        if secret and damaged and document is None:
-            approval = self._approve_unmirrored_version(secret, versions, damaged.identity)
+        name = secret.name if secret else ""
+        held = damage_awaiting_approval(name, self.swarm) or failed_precheck(name, self.swarm)
+        if secret and held and document is None:
+            approval = self._approve_unmirrored_version(secret, versions, held.identity)
         elif secret is None or document is None:
             approval = approval_of_waiting_version(self.terms, versions, self.swarm)
         elif secret.leased:
@@ -131,15 +133,17 @@ class ApprovalRequest:
     ) -> Approval | ApprovalRefusal | None:
         terms = self.terms
         verdict = self.swarm.verdicts.get(secret.name)
-        if verdict and verdict.identity == current and verdict.shape == secret.content.shape:
+        if verdict and verdict.applies_to(current, secret):
             message = f"version {current.version} of {secret.source}: {verdict.message}"
-            if verdict.reason != Reason.CONTENT_DAMAGED:
+            is_untested = bool(verdict.tries and not verdict.tries.refused)
+            if verdict.reason != Reason.CONTENT_DAMAGED and not is_untested:
                 return ApprovalRefusal(message, "write a corrected value first")
             if damage_awaiting_approval(secret.name, self.swarm) and not self.has_no_options:
                 return ApprovalRefusal(
                     message, "correct it, or first approve it without any option"
                 )
-            terms = replace(terms, damaged=True)
+            # A value is tried only once it does not look damaged, or is approved as such.
+            terms = replace(terms, damaged=True, untested=is_untested and self.has_no_options)
         if rollback_requested_after_write(
             current, versions, self.swarm.operator_requests.get(secret.name)
         ):
@@ -210,12 +214,14 @@ class ExpectedVersion:
     def why_unusable(self, swarm: SwarmView, vault_errors: VaultErrors) -> str | None:
         """Return why the leader refuses to mirror this version; None if it has not refused."""
         verdict = swarm.verdicts.get(self.secret)
-        if verdict and is_damage_approved(verdict, self.secret, (), swarm):
+        if verdict and verdict.tries:
+            verdict = failed_precheck(self.secret, swarm)
+        elif verdict and is_damage_approved(verdict, self.secret, (), swarm):
             verdict = None
         if verdict and parse_seconds(verdict.identity.created) >= parse_seconds(self.created) > 0:
             return verdict.message
         error = vault_errors.get(self.secret)
-        if error and error.reason == Reason.CONTENT_DAMAGED:
+        if error and error.reason in (Reason.CONTENT_DAMAGED, Reason.PRECHECK_FAILED):
             return None  # the leader's report may predate the approval, so only the verdict counts
         if error and (unusable_version_number(error) or 0) >= self.version:
             return error.message

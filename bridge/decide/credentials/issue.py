@@ -118,7 +118,7 @@ def action_to_issue_credential(
         why=why,
         role=role,
         rotate=rotate,
-        precheck=secret.precheck,
+        precheck=secret.login_precheck,
         untried=bool(generations)
         and not any(
             is_usable_and_not_expiring_soon(generation, context) for generation in generations

@@ -39,7 +39,8 @@ from bridge.model.cycle.actions import (
 )
 from bridge.model.cycle.memory import Backoff, Memory, Outcome, Result, TaskWatch
 from bridge.model.cycle.world import World
-from bridge.model.reasons import OUTAGE_REASONS
+from bridge.model.reasons import OUTAGE_REASONS, Reason
+from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.versions.source import Identity
 
 _FIRST_RETRY_DELAYS = {Result.MOVED: 0.1, Result.UNKNOWN: 1.0, Result.FAILED: 1.0}
@@ -49,6 +50,9 @@ LONGEST_BACKOFF = 300.0
 
 MAX_ISSUE_BACKOFF_IN_OUTAGE = 30.0
 """Longest pause between two tries to issue; services may have lost their credential meanwhile."""
+
+MAX_PRECHECK_POLL = 1.0
+"""Longest pause between two looks for the results of a version's prechecks."""
 
 BACKOFF_AFTER_ORPHANED_LEASES = 6 * 3600.0
 """Seconds between tries to issue, once two failed tries may each have left a valid credential."""
@@ -77,7 +81,7 @@ def next_memory(
     events += job_change_times(context.swarm)
     # Vault versions that could not be mirrored in this cycle, because of their content.
     refused = {
-        outcome.action.secret: outcome.verdict
+        outcome.action.secret: _with_time_of_try(outcome.verdict, now)
         for outcome in outcomes
         if outcome.verdict and isinstance(outcome.action, CreateSecret)
     }
@@ -99,6 +103,13 @@ def next_memory(
         trials=times_on_aliased_versions(context),
         start_delays=task_start_delays(context),
     )
+
+
+def _with_time_of_try(verdict: ContentVerdict, now: float) -> ContentVerdict:
+    """Date a failed precheck after the one before, which another bridge's clock may have dated."""
+    if verdict.tries is None:
+        return verdict
+    return replace(verdict, tries=replace(verdict.tries, at=max(now, verdict.tried_at + 1)))
 
 
 def _updated_backoffs(context: Context, outcomes: Iterable[Outcome]) -> dict[str, Backoff]:
@@ -160,13 +171,17 @@ def _when_swarm_objects_were_first_seen(context: Context) -> Mapping[tuple[str, 
     }
 
 
+def _longest_pause(outcome: Outcome) -> float:
+    if isinstance(outcome.action, TendGeneration) and outcome.action.max_retry_delay:
+        return min(LONGEST_BACKOFF, outcome.action.max_retry_delay)  # a lease does not wait
+    if isinstance(outcome.action, MintGeneration) and outcome.reason in OUTAGE_REASONS:
+        return MAX_ISSUE_BACKOFF_IN_OUTAGE
+    return MAX_PRECHECK_POLL if outcome.reason == Reason.VERIFYING else LONGEST_BACKOFF
+
+
 def _backoff_after_failure(outcome: Outcome, before: Backoff | None, now: float) -> Backoff:
     tries = before.tries + 1 if before else 1
-    pause = backoff_delay(tries, _FIRST_RETRY_DELAYS[outcome.result], LONGEST_BACKOFF)
-    if isinstance(outcome.action, TendGeneration) and outcome.action.max_retry_delay:
-        pause = min(pause, outcome.action.max_retry_delay)  # a lease does not wait
-    if isinstance(outcome.action, MintGeneration) and outcome.reason in OUTAGE_REASONS:
-        pause = min(pause, MAX_ISSUE_BACKOFF_IN_OUTAGE)
+    pause = backoff_delay(tries, _FIRST_RETRY_DELAYS[outcome.result], _longest_pause(outcome))
     is_transient = outcome.result != Result.FAILED or outcome.reason in OUTAGE_REASONS
     secrets, service = affected_names(outcome.action)
     backoff = Backoff(

@@ -159,6 +159,8 @@ def _store_or_drop_record_of_refused_value(
     remembered = context.memory.verdicts.get(name)
     if remembered and is_damage_approved(remembered, name, target.all_versions, context.swarm):
         remembered = None
+    if remembered and remembered.is_earlier_try_than(stored):
+        remembered = None  # an operator has run `retry` since
     if remembered and remembered != stored and remembered.identity == target.current:
         put = {f"{REFUSED}{name}": remembered.write()}
         why = f"{name} is refused: {remembered.message}"
@@ -167,8 +169,8 @@ def _store_or_drop_record_of_refused_value(
         return ()
     why = f"{name} has something newer than what was refused"
     if is_damage_approved(stored, name, target.all_versions, context.swarm):
-        why = f"version {stored.identity.version} of {name} is approved"
-    elif stored.identity == target.current and stored.shape == target.secret.content.shape:
+        why = f"version {stored.identity.version} of {name} is accepted"
+    elif stored.applies_to(target.current, target.secret):
         return ()  # it still applies
     drop = {f"{REFUSED}{name}": stored.write()}
     return each_action_in_own_chain(NoteState(name, {}, drop, Reason.SUPERSEDED, why))

@@ -7,7 +7,8 @@ Say that ``rollout.bake`` is 30 s, and the health check of `api` needs 90 s to f
 stay up on `db_v2` for 30 s: the *bake*. After that, the other secrets of `api` may be rolled out,
 even if the bake is longer. But the rollout of `db_v2` stays open until one task has been up for 90
 s: the *proof*. For a worker, the proof is one whole run. The uptimes of several tasks never add up
-to a proof. If the spec neither has nor disables a health check, the image is assumed to have one.
+to a proof. If the spec neither has nor disables a health check, the image is assumed to have one,
+unless the new values have passed a precheck.
 
 The bake begins when all tasks are up, so it overlaps Swarm's ``monitor``. It never ends before
 Swarm has finished the update. The proof counts from a task's start, or from the latest failure if
@@ -30,7 +31,7 @@ from bridge.decide.services.progress import (
     progress_of,
     stops_counting_as_in_flight_at,
 )
-from bridge.decide.services.trials import time_on_aliased_version
+from bridge.decide.services.trials import seconds_to_find_fault, time_on_aliased_version
 from bridge.decide.services.workers import (
     min_seconds_of_normal_run,
     run_seconds_needed_for_proof,
@@ -310,7 +311,8 @@ def proof_deadline_of(
     up_since = min(watch.up_since.values(), default=watch.since)
     proofs = [ProofDeadline()]
 
-    if settings.health_proof_outlasts_bake(service.may_be_unhealthy_after):
+    seconds = seconds_to_find_fault(service, context.swarm.versions_among(unproven))
+    if settings.health_proof_outlasts_bake(seconds):
         # No task of a worker may get that old, so its regular runs count as one life.
         began = min(up_since, watch.since) if runs.regular else up_since
         proofs.append(_proof_deadline_for_health_check(service, began))

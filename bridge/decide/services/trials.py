@@ -10,6 +10,7 @@ The proof is one task's uptime, and never adds up. Deploys stop interrupting the
 alias has the new version.
 """
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from bridge.decide.context import Context
@@ -110,6 +111,16 @@ def has_baked_between_deploys(service: Service, version: SecretVersion, context:
     return trial.earlier + trial.current >= max(context.rollout.bake, service.monitor)
 
 
+def seconds_to_find_fault(service: Service, versions: Iterable[SecretVersion]) -> float:
+    """Return how long a health check may need to stop a task that has these new versions.
+
+    Values that have passed a precheck are known to be right, so no check in the image is assumed.
+    """
+    if all(version.has_passed_precheck for version in versions):
+        return service.unhealthy_after
+    return service.may_be_unhealthy_after
+
+
 def needs_proof_beyond_bake(service: Service, version: SecretVersion, context: Context) -> bool:
     """Return whether a service needs longer than the bake to prove a version.
 
@@ -118,7 +129,7 @@ def needs_proof_beyond_bake(service: Service, version: SecretVersion, context: C
     """
     if version.has_baked(service.id):
         return False
-    if context.rollout.health_proof_outlasts_bake(service.may_be_unhealthy_after):
+    if context.rollout.health_proof_outlasts_bake(seconds_to_find_fault(service, [version])):
         return True
     return (
         run_seconds_needed_for_proof(

@@ -17,7 +17,7 @@ from bridge.decide.rollout.reporting.unrepaired import steps_to_end_hold_at_once
 from bridge.decide.services.unstarted import steps_for_blocked_rollout
 from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.status_row import StatusRow
-from bridge.decide.versions.approvals import approval_of_waiting_version
+from bridge.decide.versions.approvals import approval_of_waiting_version, failed_precheck
 from bridge.decide.versions.command_messages import retry_moves_a_service
 from bridge.decide.versions.commands import is_rolled_back
 from bridge.decide.versions.late_writes import rollback_requested_after_write
@@ -133,7 +133,7 @@ def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[Request
     name, versions = target.secret.name, target.versions
     pending = swarm.operator_requests.get(name)
     is_withdrawn = bool(versions and target.deletion_of(versions[0]))
-    if is_withdrawn or not retry_moves_a_service(versions, swarm):
+    if is_withdrawn or not (retry_moves_a_service(versions, swarm) or failed_precheck(name, swarm)):
         yield RequestCommand.RETRY
     # The command goes by the labels, which may lag behind Vault's answers.
     former = default_rollback_target(versions, pending, facts_of=target.facts_of)
@@ -174,7 +174,10 @@ def _futile_approve_commands(row: StatusRow, target: SecretTarget, swarm: SwarmV
         for command, terms in forms.items():
             if approval_of_waiting_version(terms, target.versions, swarm) is None:
                 futile.add(command.name_with_flag)
-    is_damaged = target.hold and target.hold.reason == Reason.CONTENT_DAMAGED
+    is_damaged = target.hold and target.hold.reason in (
+        Reason.CONTENT_DAMAGED,
+        Reason.PRECHECK_FAILED,
+    )
     if is_damaged or reasons & {Reason.RESTART_UNSAFE, Reason.CONTENT_DAMAGED}:
         futile.discard("approve")
     written = target.current

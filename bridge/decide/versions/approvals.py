@@ -70,6 +70,7 @@ def merge_with_earlier_approval(approval: Approval, earlier: Approval | None) ->
         all_waves=approval.all_waves or earlier.all_waves,
         outside_windows=approval.outside_windows or earlier.outside_windows,
         damaged=approval.damaged or earlier.damaged,
+        untested=approval.untested or earlier.untested,
         restarts=approval.restarts or earlier.restarts,
     )
 
@@ -203,8 +204,10 @@ def is_damage_approved(
 ) -> bool:
     """Return whether a value was refused for looking damaged, and has been approved since.
 
-    A value that is already mirrored counts as approved.
+    A value that is already mirrored counts as approved, also after a failed precheck.
     """
+    if verdict.tries:
+        return any(version.identity == verdict.identity for version in versions)
     is_damage = verdict.reason == Reason.CONTENT_DAMAGED
     return is_damage and _is_mirrored_or_approved(name, verdict.identity, versions, swarm)
 
@@ -219,6 +222,18 @@ def damage_awaiting_approval(name: str, swarm: SwarmView) -> ContentVerdict | No
     if verdict is None or verdict.reason != Reason.CONTENT_DAMAGED:
         return None
     return None if is_damage_approved(verdict, name, (), swarm) else verdict
+
+
+def failed_precheck(name: str, swarm: SwarmView) -> ContentVerdict | None:
+    """Return the stored record that a precheck holds a secret's new value; None if none does.
+
+    That ends when an operator asks for a further try, or lets the value go untested.
+    """
+    verdict, approval = swarm.verdicts.get(name), swarm.approvals.get(name)
+    if not (verdict and verdict.tries and verdict.tries.count):
+        return None
+    is_approved = approval and approval.untested and approval.covers(verdict.identity)
+    return None if is_approved and not verdict.tries.refused else verdict
 
 
 def _is_mirrored_or_approved(

@@ -21,6 +21,7 @@ from bridge.decide.versions.content_age import (
     with_earlier_content,
 )
 from bridge.decide.versions.databases import database_values
+from bridge.decide.versions.prechecks import with_prechecks
 from bridge.decide.versions.prune import orphaned_file_removals
 from bridge.decide.versions.target import SecretTarget, find_target
 from bridge.model.cycle.actions import Chain, CreateSecret, MintGeneration, NoteState
@@ -113,10 +114,12 @@ def choose_versions(
 def _with_config_applied_to_create_action(target: SecretTarget, context: Context) -> SecretTarget:
     """Return ``target`` with the configuration applied to the action that creates its next version.
 
+    - A KV version gets its prechecks, or the hold of one that has failed.
     - If the secret's configuration has an error, a hold replaces the action.
     - If the secret has aliases, the action that issues a credential is marked ``aliased``.
     - With ``on_unchanged: skip``, the action lists the versions that services may stay on.
     """
+    target = with_prechecks(target, context)
     secret, create, swarm = target.secret, target.create, context.swarm
     if secret.config_error:
         hold = Hold(secret=secret.name, reason=Reason.FIELD_MISSING, message=secret.config_error)
@@ -247,6 +250,8 @@ def _with_creation_delayed_after_failure(target: SecretTarget, context: Context)
     backoff = backoff_of(target.create, context) if target.create else None
     if backoff is None:
         return target
+    if target.hold and backoff.reason == Reason.VERIFYING:  # a further try of a failed precheck
+        return replace(target, create=None, hold=replace(target.hold, until=backoff.until))
     return replace(target, create=None, hold=hold_for_backoff(target.secret.name, "", backoff))
 
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 
+from bridge.decide.versions.approvals import failed_precheck
 from bridge.decide.versions.commands import (
     cancelled_commands,
     is_rolled_back,
@@ -96,6 +97,8 @@ def describe_retry(name: str, versions: Sequence[SecretVersion], swarm: SwarmVie
 
     A failed version is not rolled out again if there is a newer one, such as a correction.
     """
+    if verdict := failed_precheck(name, swarm):
+        return f"Version {verdict.identity.version} of {name} will be tried again."
     if resumed := sorted(
         service.name for _, service in updates_held_by_failed_release(versions, swarm)
     ):

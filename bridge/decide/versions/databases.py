@@ -4,6 +4,7 @@ Say that `pg` and `api` both have `db_v1`. PostgreSQL reads its password only wh
 data, so after a rotation it would still accept only the value of `db_v1`, and `api` could not log
 in. So `db_v2` reaches no service and no alias until an operator has set the new password in the
 database, and has run `approve db`. The same goes for other secrets that read that field in Vault.
+Once a precheck has logged in with the new value, only the database itself waits for the approval.
 
 The label ``databases`` on `db_v1` remembers that `pg` was set up with it, so the hold outlasts
 `docker stack rm`. The label moves on to a version that is approved, or that changes none of the
@@ -179,12 +180,22 @@ def databases_in_the_way(
     after: SecretVersion,
     files: Collection[str],
     swarm: SwarmView,
+    *,
+    is_deploy: bool = False,
 ) -> Iterator[DatabaseValue]:
-    """Yield the databases that may not accept a value which a change of these files brings."""
+    """Yield the databases that may not accept a value which a change of these files brings.
+
+    Args:
+        is_deploy: Whether all services of the secret get it. If a database is one of them, its
+            restart needs an approval even after a precheck.
+    """
     for database in databases:
         if unaccepted := database.unaccepted_fields(after):
             versions = swarm.versions_of(after.instance, after.secret)
             changed = _changed_fields(before, after, files, versions)
+            is_newer = before is None or before.order < after.order  # else its precheck is stale
+            if is_newer and not (is_deploy and database.secret == after.secret):
+                changed -= after.prechecked
             if changed and (changed & unaccepted or ANY_FIELD in changed | unaccepted):
                 yield database
 
@@ -203,7 +214,9 @@ def databases_against_deploy_of(
     before = next((each for each in others if each.is_rollout_complete), others[-1])
     if before.order > version.order and not before.rolled_back:
         return []  # nobody has asked to go back to this version, so it is the one in use
-    return list(databases_in_the_way(databases, before, version, version.files, swarm))
+    return list(
+        databases_in_the_way(databases, before, version, version.files, swarm, is_deploy=True)
+    )
 
 
 def _changed_fields(

@@ -27,6 +27,7 @@ from bridge.decide.versions.late_writes import (
     rollback_with_corrected_target,
     unmirrored_vault_versions,
 )
+from bridge.decide.versions.prechecks import plan_precheck_retry
 from bridge.decide.versions.rollback_targets import (
     destroyed_version_message,
     requested_rollback_target,
@@ -139,7 +140,8 @@ def _complete_or_refuse_request(
         )
     if request.do == RequestCommand.ROTATE and result:
         return result  # the request stays until the new generation exists
-    return (*result, _complete_request_action(name, request))
+    retry = plan_precheck_retry(target, context) if request.do == RequestCommand.RETRY else ()
+    return (*result, *retry, _complete_request_action(name, request))
 
 
 def _replace_request_action(

@@ -55,7 +55,7 @@ def unmirrored_writes(target: SecretTarget) -> set[Write]:
         return set()
     source, path_created, number = write_of(target.versions[0])
     last = number + 1
-    if target.current and hold.reason == Reason.CONTENT_DAMAGED:
+    if target.current and hold.reason in (Reason.CONTENT_DAMAGED, Reason.PRECHECK_FAILED):
         last = target.current.version
     return {(source, path_created, each) for each in range(number + 1, last + 1)}
 

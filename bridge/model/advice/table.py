@@ -429,6 +429,7 @@ USUAL_STEPS: Mapping[Reason, Steps] = {
     ),
     Reason.PRECHECK_FAILED: (
         Step("let the bridge reach the database of `precheck`, or install the driver"),
+        Step("write a corrected value", Write(corrects=True), when="the server refuses it"),
         Step(
             "replace the credential without waiting",
             Command("rotate", flag="revoke-first"),

@@ -272,7 +272,8 @@ class DesiredSecret:
         lease: The rotation rules; used only for leased secrets.
         max_age: Seconds after which content in use is overdue for rotation; None for no limit.
         waves: The rollout order of its services; None to use ``Rollout.waves``.
-        precheck: The database that each new credential must log in to before its rollout.
+        prechecks: The servers that must accept a new value before its rollout. An issued
+            credential has at most one.
         aliases: Pairs of a file and the fixed name that holds that file's newest proven version.
         stack_keys: Pairs of a stack and the key under which its Compose files refer to the secret.
         adopt_names: Names of its hand-made Docker secrets other than ``name`` and ``name_vN``.
@@ -293,7 +294,7 @@ class DesiredSecret:
     lease: LeaseRules = LeaseRules()
     max_age: float | None = None
     waves: Waves | None = None
-    precheck: Precheck | None = None
+    prechecks: tuple[Precheck, ...] = ()
     aliases: tuple[tuple[str, str], ...] = ()
     stack_keys: tuple[tuple[str, str], ...] = ()
     adopt_names: tuple[str, ...] = ()
@@ -318,6 +319,11 @@ class DesiredSecret:
         return replace(
             self, content=self.content.for_files(names), aliases=aliases if self.aliases else ()
         )
+
+    @property
+    def login_precheck(self) -> Precheck | None:
+        """The precheck of a credential that Vault issues, which is repeated while it is valid."""
+        return self.prechecks[0] if self.prechecks and self.leased else None
 
     @property
     def never_rotated_files(self) -> frozenset[str]:
@@ -402,7 +408,7 @@ class Tree:
         max_secrets: The maximum number of paths. Above it, nothing new is mirrored.
         include, exclude: Patterns of relative paths. An empty ``include`` matches every path.
         mirror_all: Whether to also mirror paths that no service requests or refers to.
-        max_age: As in ``DesiredSecret``.
+        max_age, prechecks: As in ``DesiredSecret``.
         alias: Whether each secret gets an alias with the secret's own name.
     """
 
@@ -415,6 +421,7 @@ class Tree:
     mirror_all: bool = False
     max_age: float | None = None
     alias: bool = False
+    prechecks: tuple[Precheck, ...] = ()
 
     def includes(self, path: str) -> bool:
         """Return whether a relative path passes ``include`` and ``exclude``."""
@@ -436,7 +443,12 @@ class Tree:
         """Return the desired state of one secret in this tree."""
         aliases = (("", name),) if self.alias else ()
         return DesiredSecret(
-            name=name, source=source, content=self.content, max_age=self.max_age, aliases=aliases
+            name=name,
+            source=source,
+            content=self.content,
+            max_age=self.max_age,
+            aliases=aliases,
+            prechecks=self.prechecks,
         ).with_fields([ANY_FIELD])
 
 

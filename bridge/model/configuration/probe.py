@@ -1,5 +1,6 @@
-"""Probes, which check a service on a new version, and prechecks, which try a database login."""
+"""Probes, which check a service on a new version, and prechecks, which try a new value."""
 
+import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
@@ -76,13 +77,15 @@ VERIFICATION_PENDING = VerificationResult(None)
 
 
 class Engine(StrEnum):
-    """A database type that ``precheck`` can log in to.
+    """A type of server that ``precheck`` can log in to.
 
-    The value is also the name of the pip extra that installs the database's driver.
+    For a database, the value is also the name of the pip extra that installs its driver.
     """
 
     POSTGRESQL = "postgresql"
     MYSQL = "mysql"
+    REDIS = "redis"
+    HTTP = "http"
 
 
 class Tls(StrEnum):
@@ -96,12 +99,17 @@ class Tls(StrEnum):
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Precheck:
-    """The database that a new credential must log in to.
+    """The server that must accept a new value before any service gets it.
 
     Attributes:
         database: The database name; empty for the server's default.
         ca_file: PEM file of a private CA; empty for the system's.
-        every: Seconds between the repeated logins that check a credential after its first login.
+        every: Seconds between the repeated logins that check an issued credential.
+        user: The user to log in as, unless a field has it.
+        user_field, password_field: The fields of a login; empty where none is used.
+        url: What an HTTP check requests.
+        headers: The name and template of each of its headers.
+        header_fields: The fields that those templates read.
     """
 
     engine: Engine
@@ -111,7 +119,25 @@ class Precheck:
     tls: Tls = Tls.PREFER
     ca_file: str = ""
     every: float = 60.0
+    user: str = ""
+    user_field: str = "username"
+    password_field: str = "password"  # noqa: S105 - a field's name
+    url: str = ""
+    headers: tuple[tuple[str, str], ...] = ()
+    header_fields: tuple[str, ...] = ()
+
+    @property
+    def fields(self) -> frozenset[str]:
+        """The fields that it tests."""
+        return frozenset(filter(None, (self.user_field, self.password_field, *self.header_fields)))
 
     def __str__(self) -> str:
-        """Return the database's URL."""
+        """Return the server's URL. That of an API ends before its query, which may be private."""
+        if self.engine == Engine.HTTP:
+            return self.url.partition("?")[0]
         return f"{self.engine}://{self.host}:{self.port}/{self.database}"
+
+
+def digest_of_prechecks(prechecks: tuple[Precheck, ...]) -> str:
+    """Return a fingerprint that changes with the settings of a secret's prechecks."""
+    return hashlib.sha256(repr(prechecks).encode()).hexdigest()[:16]

@@ -16,6 +16,7 @@ from bridge.model.stored.alias import Alias
 from bridge.model.stored.content_dates import ContentDates
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.marks import QuarantineCause, RollRecord
+from bridge.model.stored.refusals import ContentVerdict
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.stored.secret_version import SecretVersion, quarantines_in
 from bridge.model.swarm.spec import Swap
@@ -69,6 +70,22 @@ class ContinuedRollback:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
+class DuePrechecks:
+    """The prechecks that a KV version must pass before it is mirrored.
+
+    Attributes:
+        in_use: The version that it replaces. A precheck of unchanged fields holds nothing.
+        failure: The verdict of the latest try; None before the first.
+        may_go_untested: Whether it is mirrored even if a server cannot be asked.
+    """
+
+    prechecks: tuple[Precheck, ...]
+    in_use: SecretVersion = field(repr=False, compare=False)
+    failure: ContentVerdict | None = None
+    may_go_untested: bool = False
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
 class CreateSecret:
     """Read one version of a KV v2 path and create the Docker secret that mirrors it.
 
@@ -113,6 +130,7 @@ class CreateSecret:
     predecessors: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
     is_rotation_open: bool = field(default=False, repr=False, compare=False)
     outgoing: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
+    prechecks: DuePrechecks | None = field(default=None, repr=False)
 
     @property
     def summary(self) -> str:

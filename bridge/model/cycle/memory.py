@@ -271,7 +271,7 @@ class Result(StrEnum):
     """How an action ended, for example done, failed or without an answer."""
 
     DONE = "done"
-    MOVED = "moved"  # a concurrent write came first: read again at once
+    MOVED = "moved"  # a concurrent write came first, or a precheck is running: read again at once
     UNKNOWN = "unknown"  # the write got no answer (I13): read before retrying
     REFUSED = "refused"  # the content was refused, and would be again
     FAILED = "failed"  # retry later

@@ -1,21 +1,59 @@
 """Refused content and refused writes, stored in the state config for other processes to read.
 
-A ``ContentVerdict`` refuses a version's content, which is then not read again. A ``RefusedWrite``
-records a write that a server rejects, which is retried; its label is named ``trouble``.
+A ``ContentVerdict`` refuses a version's content, which is then read again only for a further
+precheck. A ``RefusedWrite`` records a write that a server rejects, which is retried; its label is
+named ``trouble``.
 """
 
 import json
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 
+from bridge.model.backoff import backoff_delay
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.probe import digest_of_prechecks
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.versions.labels import none_if_damaged, only_set, read_source, source_label
 from bridge.model.versions.source import Identity
 
+DELAYS_AFTER_REFUSAL = (10.0, 60.0, 300.0)
+"""Seconds before each further try of a refused value. Five failures may lock an account."""
+
+_FIRST_DELAY_WITHOUT_ANSWER, _LONGEST_DELAY_WITHOUT_ANSWER = 5.0, 120.0
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class PrecheckTries:
+    """How a KV version has fared in its prechecks. The attributes' names are keys of the label.
+
+    Attributes:
+        digest: Identifies the settings of the prechecks. If they change, the tries begin anew.
+        count: The failed tries, from the first refusal if there was one; 0 after a `retry`.
+        refused: Whether a server has refused the value, which only a passed try takes back.
+        at: The time of the latest try, seconds since the epoch.
+    """
+
+    digest: str
+    count: int = 0
+    refused: bool = False
+    at: float = 0.0
+
+    @property
+    def next_at(self) -> float | None:
+        """When the value is tried again; None if that takes a `retry`."""
+        if not self.count:
+            return 0.0
+        if not self.refused:
+            delays = _FIRST_DELAY_WITHOUT_ANSWER, _LONGEST_DELAY_WITHOUT_ANSWER
+            return self.at + backoff_delay(self.count, *delays)
+        if self.count > len(DELAYS_AFTER_REFUSAL):
+            return None
+        return self.at + DELAYS_AFTER_REFUSAL[self.count - 1]
+
 
 @dataclass(frozen=True, slots=True)
 class ContentVerdict:
-    """The record that the bridge refused a Vault version's content, and will not read it again.
+    """The record that the bridge refused to mirror a Vault version's content.
 
     This is not the verdict on a failed rollout, which is stored as a ``Quarantine``.
 
@@ -23,12 +61,31 @@ class ContentVerdict:
         shape: The rendering rules under which it was refused (``Content.shape``). If they change,
             the version is tried again.
         message: The error, which names fields but quotes no value.
+        tries: For ``PrecheckFailed`` only.
     """
 
     identity: Identity
     shape: str
     reason: Reason
     message: str
+    tries: PrecheckTries | None = field(default=None, kw_only=True)
+
+    @property
+    def tried_at(self) -> float:
+        """The time of the latest precheck; 0 for any other verdict."""
+        return self.tries.at if self.tries else 0.0
+
+    def is_earlier_try_than(self, other: ContentVerdict | None) -> bool:
+        """Return whether both are failed prechecks of one version, and this one came first."""
+        if not (other and other.tries and self.tries and other.identity == self.identity):
+            return False
+        return other.tries.digest == self.tries.digest and self.tries.at < other.tries.at
+
+    def applies_to(self, identity: Identity | None, secret: DesiredSecret) -> bool:
+        """Return whether it is about this version, under the secret's present settings."""
+        if self.tries and self.tries.digest != digest_of_prechecks(secret.prechecks):
+            return False
+        return (self.identity, self.shape) == (identity, secret.content.shape)
 
     def write(self) -> str:
         """Serialise the refusal for the state config's label ``refused.<secret>``."""
@@ -41,6 +98,7 @@ class ContentVerdict:
                 "shape": self.shape,
                 "reason": self.reason,
                 "message": self.message,
+                **only_set(tries=self.tries and asdict(self.tries)),
             },
             ensure_ascii=False,
         )
@@ -52,7 +110,14 @@ class ContentVerdict:
         raw = json.loads(text)
         source = read_source(raw["source"])
         identity = Identity(source, raw["path_created"], int(raw["version"]), raw["created"])
-        return cls(identity, raw["shape"], Reason(raw["reason"]), raw["message"])
+        tries = raw.get("tries") and PrecheckTries(
+            digest=str(raw["tries"]["digest"]),
+            count=max(0, int(raw["tries"]["count"])),
+            refused=bool(raw["tries"]["refused"]),
+            at=float(raw["tries"]["at"]),
+        )
+        reason = Reason(raw["reason"])
+        return cls(identity, raw["shape"], reason, raw["message"], tries=tries or None)
 
 
 @dataclass(frozen=True, slots=True)

@@ -226,6 +226,7 @@ class Approval:
         all_waves: Whether services may start without waiting for earlier waves.
         outside_windows: Whether the version passes closed ``rollout.windows``.
         damaged: Whether the version is mirrored even if it looks damaged.
+        untested: Whether it is mirrored even if the server of a precheck cannot be asked.
         restarts: Whether it reaches the services that a restart may harm.
     """
 
@@ -237,6 +238,7 @@ class Approval:
     all_waves: bool = False
     outside_windows: bool = False
     damaged: bool = False
+    untested: bool = False
     restarts: bool = False
 
     def covers(self, identity: Identity) -> bool:
@@ -254,6 +256,7 @@ class Approval:
             all_waves=self.all_waves,
             outside_windows=self.outside_windows,
             damaged=self.damaged,
+            untested=self.untested,
             restarts=self.restarts,
         )
         return json.dumps(raw | optional)
@@ -272,6 +275,7 @@ class Approval:
             all_waves=bool(raw.get("all_waves")),
             outside_windows=bool(raw.get("outside_windows")),
             damaged=bool(raw.get("damaged")),
+            untested=bool(raw.get("untested")),
             restarts=bool(raw.get("restarts")),
         )
 

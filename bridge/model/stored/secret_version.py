@@ -50,6 +50,7 @@ from bridge.model.versions.labels import (
     HAND_MADE,
     KEYS,
     OPERATOR_REQUEST,
+    PRECHECKED,
     QUARANTINE,
     REMADE,
     REPLACES,
@@ -128,6 +129,7 @@ class SecretVersion:
         fields: The record of its fields; None if it was issued, adopted, or mirrored by a release
             without that label.
         keys: The public keys in its files; None if unknown, or if it was issued.
+        prechecked: The fields that a precheck's server had accepted when it was mirrored.
         flaws: The signs of damage with which it was mirrored, as a message.
         is_warned_of: Whether ``flaws`` has one of a certificate that nobody has approved.
         databases: The files that each database in the swarm was set up with, by service name.
@@ -177,6 +179,7 @@ class SecretVersion:
     dated: ContentDates | None = None
     fields: FieldRecord | None = None
     keys: KeysByFile | None = None
+    prechecked: frozenset[str] = frozenset()
     flaws: str | None = None
     is_warned_of: bool = False
     databases: Mapping[str, tuple[str, ...]] = frozendict()
@@ -216,6 +219,15 @@ class SecretVersion:
     def files(self) -> dict[str, StoredFile]:
         """All Docker secrets of the version, by file."""
         return {self.file: StoredFile(self.id, self.docker_name), **self.parts}
+
+    @property
+    def has_passed_precheck(self) -> bool:
+        """Whether prechecks have accepted each field that differs from the version that worked."""
+        record = self.fields
+        if not (self.prechecked and record):
+            return False
+        changed = {*record.replaced, *record.uncompared, *record.added}.intersection(record.dates)
+        return changed <= self.prechecked
 
     @property
     def removed(self) -> bool:
@@ -774,6 +786,16 @@ def _read_databases(labels: Mapping[str, str]) -> Mapping[str, tuple[str, ...]]:
     return _EMPTY_MAP
 
 
+_NO_FIELDS: frozenset[str] = frozenset()
+
+
+def _read_prechecked(labels: Mapping[str, str]) -> frozenset[str]:
+    if PRECHECKED in labels:
+        with suppress(*PARSE_ERRORS):  # the version then counts as untested
+            return frozenset(map(str, json.loads(labels[PRECHECKED])))
+    return _NO_FIELDS
+
+
 def _read_label[T](labels: Mapping[str, str], name: str, read: Callable[[str], T]) -> T | None:
     return read(labels[name]) if name in labels else None
 
@@ -826,6 +848,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         dated=_read_label(labels, CONTENT, ContentDates.read),
         fields=_read_label(labels, FIELDS, FieldRecord.read),
         keys=read_keys(labels.get(KEYS, "")),
+        prechecked=_read_prechecked(labels),
         flaws=labels.get(FLAWS),
         is_warned_of=WARNED in labels,
         databases=_read_databases(labels),

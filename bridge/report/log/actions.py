@@ -132,6 +132,8 @@ class ActionLog:
                 log_normally = log.debug if event == Event.NOTED else log.info
                 is_warning = event in _WARNINGS or action.reason in _ALARMS
                 (log.warning if is_warning else log_normally)(event, message=message or action.why)
+            case Result.MOVED if outcome.reason == Reason.VERIFYING:
+                log.debug(Event.LOOKING_AGAIN, wanted=action.summary, message=message)
             case Result.MOVED | Result.UNKNOWN:
                 log.info(Event.LOOKING_AGAIN, wanted=action.summary, message=message)
             case Result.REFUSED:

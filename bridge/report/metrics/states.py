@@ -93,7 +93,7 @@ def state_metrics(
         *_rotation_lag_samples(bridge_state.desired.instance, world.swarm, conditions, lags),
     )
     yield from _lease_gauges(conditions)
-    prechecked = {secret.name for secret in bridge_state.desired.secrets if secret.precheck}
+    prechecked = {secret.name for secret in bridge_state.desired.secrets if secret.login_precheck}
     yield gauge(
         names.UNCHECKED,
         *(((c.name,), c.unchecked is not None) for c in conditions if c.name in prechecked),

@@ -266,7 +266,9 @@ def _must_warn_against_revoking(cause: Reason, condition: Condition) -> bool:
     if cause == Reason.CONTENT_DAMAGED and condition.state == State.SYNCED:
         return False  # the warning is about a first value
     is_bad = (
-        cause.family in (ReasonFamily.FAILED, ReasonFamily.CONTENT) or cause == Reason.SET_ASIDE
+        cause.family in (ReasonFamily.FAILED, ReasonFamily.CONTENT)
+        or cause == Reason.SET_ASIDE
+        or (cause == Reason.PRECHECK_FAILED and not (condition.source and condition.source.leased))
     )
     has_former = condition.running_version is not None and not condition.has_lost_credential
     return is_bad and has_former and not condition.unrevoked

@@ -55,6 +55,7 @@ class Kv(Kind[KvPath, KvSection]):
     describes: ClassVar[str] = "A path of a KV v2 engine: each new version is rolled out."
     source_type: ClassVar[type[Source]] = KvPath
     section: ClassVar[type[Model]] = KvSection
+    takes_precheck: ClassVar[bool] = True
 
     def source(self, section: KvSection, namespace: str) -> KvPath:
         """Return the KV path that a section names."""

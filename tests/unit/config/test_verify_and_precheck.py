@@ -18,7 +18,7 @@ def _prechecked(written: str) -> str:
 def test_a_precheck_is_read_from_a_url_or_a_mapping(tmp_path: Path) -> None:
     read = Read(tmp_path)
     prechecks = [
-        read(_prechecked(written)).desired.secrets[0].precheck
+        read(_prechecked(written)).desired.secrets[0].login_precheck
         for written in ("mysql://db/shop", "{url: 'postgresql://db:6432', ca_file: ca.pem}")
     ]
     assert prechecks == [
@@ -69,4 +69,59 @@ def test_an_invalid_verify_url_is_refused_with_a_remedy(
     tmp_path: Path, url: str, remedy: str
 ) -> None:
     (problem,) = Read(tmp_path).refused(f"{BASE}verify: {{api: {{http: '{url}'}}}}\n")
+    assert remedy in problem
+
+
+def _kv(written: str) -> str:
+    vault = 'vault: {address: "https://vault:8200", auth: {method: token, token_file: /t}}\n'
+    return (
+        f"{vault}secrets: {{db: {{kv: {{mount: s, path: db, field: pw}}, precheck: {written}}}}}\n"
+    )
+
+
+def test_each_precheck_of_a_kv_value_tests_the_fields_that_it_uses(tmp_path: Path) -> None:
+    written = (
+        "['postgresql://shop@db/shop', 'mysql://db/shop', 'rediss://cache/1',"
+        " {url: 'redis://cache', user_field: u, password_field: p},"
+        " {url: 'https://api/me', headers: {X-Key: '{{ id }}:{{ fields[\"a.b\"] }}'}}]"
+    )
+    prechecks = Read(tmp_path)(_kv(written)).desired.secrets[0].prechecks
+    assert [(each.user, sorted(each.fields)) for each in prechecks] == [
+        ("shop", ["pw"]),
+        ("", ["pw", "username"]),
+        ("", ["pw"]),
+        ("", ["p", "u"]),
+        ("", ["a.b", "id"]),
+    ]
+    assert prechecks[2].tls == Tls.VERIFY_FULL
+
+
+def test_each_path_of_a_tree_has_its_precheck(tmp_path: Path) -> None:
+    tree = "{kv: {mount: s, prefix: t}, name: 't_{path}', field: pw, precheck: 'redis://cache'}"
+    desired = Read(tmp_path)(f"{BASE}trees: [{tree}]\n").desired
+    (precheck,) = desired.trees[0].secret("t_a", desired.trees[0].folder).prechecks
+    assert precheck.fields == {"pw"}
+
+
+@pytest.mark.parametrize(
+    ("text", "remedy"),
+    [
+        (_kv(f"'redis://:{CANARY}@cache'"), "comes from Vault"),
+        (_kv("'redis://cache/shop'"), "has a number"),
+        (_kv("'https://api/me'"), "needs `headers`"),
+        (_kv("{url: 'https://api/?k={{ pw }}', headers: {A: '{{ pw }}'}}"), "servers log URLs"),
+        (_kv("{url: 'https://api/me', headers: {A: b}}"), "a field to test"),
+        (_kv("{url: 'https://api/me', headers: {A: '{{ fields | tojson }}'}}"), "name each field"),
+        (_kv("{url: 'redis://cache', sslmode: require}"), "not for redis://"),
+        (_kv("{url: 'mysql://shop@db', user_field: u}"), "has a user already"),
+        (_kv("{url: 'mysql://shop@db', interval: 5s}"), "is for `database`"),
+        (_prechecked("'mysql://shop@db'"), "Vault makes the user"),
+        (_prechecked("['mysql://a', 'mysql://b']"), "has one database"),
+        (_prechecked("{url: 'https://api', headers: {A: '{{ password }}'}}"), "is for `kv`"),
+    ],
+)
+def test_a_precheck_that_would_not_do_what_it_says_is_refused(
+    tmp_path: Path, text: str, remedy: str
+) -> None:
+    (problem,) = Read(tmp_path).refused(text)
     assert remedy in problem

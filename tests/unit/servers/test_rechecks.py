@@ -36,7 +36,7 @@ class Scene:
         return answer
 
     def refusals_after(self, seconds, precheck=PRECHECK):
-        secrets = [replace(leased(), precheck=precheck)]
+        secrets = [replace(leased(), prechecks=(precheck,))]
         self.rechecks.refusals(secrets, [self.version])
         self.clock.now += seconds
         self.rechecks.refusals(secrets, [self.version])

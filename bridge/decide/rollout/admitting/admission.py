@@ -519,11 +519,11 @@ def _hold_if_another_change_is_about_to_join(
 def _is_new_version_being_created(binding: Binding, context: Context) -> bool:
     """Return whether the secret is about to have a new version that services can get.
 
-    Either this cycle creates the version, or it was just created and Vault has yet to confirm its
-    lease.
+    Either this cycle creates the version, or its precheck is running, or it was just created and
+    Vault has yet to confirm its lease.
     """
     version, target = binding.wanted, binding.target
-    if target.create is not None:
+    if target.create is not None or (target.hold and target.hold.reason == Reason.VERIFYING):
         return True
     hold = target.unproven.get(version.id) if version else None
     if not (version and hold and hold.waits):

@@ -117,6 +117,7 @@ def with_delivery(
         is_issuing=_is_issuing(source, reason, is_created=row.name in decided.creating),
         obstacles=tuple(waits_for),
         files_to_test=_files_to_test(complete, claimed),
+        has_precheck=delivery.has_precheck or _has_passed_precheck(complete, claimed),
     )
     return replace(condition, services=services, delivery=delivery)
 
@@ -142,7 +143,7 @@ def _delivery_facts(
         rotate_on=rotate_on,
         seen=seen,
         current_id=next((v.id for v in versions if source.leased or write_of(v) == seen), ""),
-        has_precheck=bool(secret and secret.precheck),
+        has_precheck=bool(secret and secret.login_precheck),
         in_tasks=_ids_among(ids, swarm.secret_ids_of_live_tasks),
         in_specs=_ids_among(ids, swarm.services_by_secret),
         in_use=_ids_among(ids, swarm.used_secret_ids),
@@ -226,17 +227,30 @@ def _outcomes(
     yield from outcomes_of_writes(source, document, progress, records, tuple(sorted(named or ())))
 
 
+def _untested_fields(complete: SecretVersion, outcomes: Iterable[VersionOutcome]) -> set[str]:
+    """Return the replaced fields that no precheck has tested."""
+    replaced = set(complete.fields.replaced if complete.fields else ())
+    # A later write with the same values replaces nothing, and must not hide an untested field.
+    return replaced.union(*(o.fields.replaced for o in outcomes if o.fields)) - complete.prechecked
+
+
+def _has_passed_precheck(
+    complete: SecretVersion | None, outcomes: Iterable[VersionOutcome]
+) -> bool:
+    return bool(
+        complete and complete.has_passed_precheck and not _untested_fields(complete, outcomes)
+    )
+
+
 def _files_to_test(
     complete: SecretVersion | None, outcomes: Iterable[VersionOutcome]
 ) -> tuple[frozenset[str], ...]:
     record = complete.fields if complete else None
-    if not (record and record.files):
+    if not (complete and record and record.files):
         return ()
-    # A later write with the same values replaces nothing, and must not hide an untested field.
-    replaced = set(record.replaced).union(*(o.fields.replaced for o in outcomes if o.fields))
     return tuple(
         frozenset(file for file, names in record.files.items() if name in names)
-        for name in sorted(replaced)
+        for name in sorted(_untested_fields(complete, outcomes))
     )
 
 

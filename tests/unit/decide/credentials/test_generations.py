@@ -404,7 +404,7 @@ def test_a_credential_is_used_untried_only_where_services_are_left_with_none(
 ) -> None:
     """An unreachable database delays the next generation, unless that would cause an outage."""
     precheck = Precheck(engine=Engine.POSTGRESQL, host="db", port=5432)
-    desired = desired_of(secrets=[replace(leased("api"), precheck=precheck)], rollout=ROLLOUT)
+    desired = desired_of(secrets=[replace(leased("api"), prechecks=(precheck,))], rollout=ROLLOUT)
     secrets = [generation_secret(1)] if view else []
     services = [service_of("api", *(["db_v1"] if view else []))]
     world = leased_world(secrets, services, {"db_v1": view} if view else {})
@@ -417,7 +417,7 @@ def test_a_credential_is_used_untried_only_where_services_are_left_with_none(
 def test_only_revoke_first_skips_waiting_for_the_precheck(first: bool, untried: bool) -> None:
     """``rotate --now`` leaves services a valid credential; ``--revoke-first`` does not."""
     precheck = Precheck(engine=Engine.POSTGRESQL, host="db", port=5432)
-    desired = desired_of(secrets=[replace(leased("api"), precheck=precheck)], rollout=ROLLOUT)
+    desired = desired_of(secrets=[replace(leased("api"), prechecks=(precheck,))], rollout=ROLLOUT)
     labels = (
         {REVOKE_AT_ONCE: REVOKE_BEFORE_ROLLOUT, RETIRING: timestamp(NOW)}
         if first

@@ -26,7 +26,9 @@ LEADER = LeaderLeaseHolder(id="i", host="h", process="", configuration="", at=ti
 def _cause(
     holder: LeaderLeaseHolder | None, precheck: Precheck | None = PRECHECK, *, used: bool = True
 ) -> WhyCredentialIsUnchecked | None:
-    desired = desired_of(secrets=[replace(leased("api"), precheck=precheck)])
+    desired = desired_of(
+        secrets=[replace(leased("api"), prechecks=(precheck,) if precheck else ())]
+    )
     world = leased_world([generation_secret(1)], [service_of("api", "db_v1")] if used else [])
     stored = LeaderLeaseHolder.read({HOLDER_LABEL: holder.write()}) if holder else None
     plan = with_prechecks_skipped_by_leader(

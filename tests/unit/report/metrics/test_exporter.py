@@ -361,7 +361,7 @@ def test_only_a_secret_with_precheck_says_whether_it_is_unchecked(bridge: Bridge
     bridge.cycle(desired_of(secrets=[leased("api")]), world)
     assert name not in bridge.scrape()
     precheck = Precheck(engine=Engine.MYSQL, host="db", port=3306)
-    bridge.cycle(desired_of(secrets=[replace(leased("api"), precheck=precheck)]), world)
+    bridge.cycle(desired_of(secrets=[replace(leased("api"), prechecks=(precheck,))]), world)
     assert bridge.scrape()[name] == {("db",): 0}
 
     report = bridge.known.report

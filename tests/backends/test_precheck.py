@@ -1,0 +1,53 @@
+"""`precheck` at Redis and MariaDB."""
+
+from contextlib import closing
+
+import pytest
+import redis
+
+from bridge.errors import VaultRefused
+from bridge.model.configuration.probe import Engine, Precheck
+from bridge.servers.database_login import log_in
+from tests.support.backends import HOST, MariaDb, Redis
+from tests.support.prechecks import rotate_past_a_typo
+
+pytestmark = pytest.mark.backends
+
+
+@pytest.fixture
+def cache(require, tmp_path):
+    require(Redis.program)
+    with closing(Redis(tmp_path / "redis")) as server:
+        yield server
+
+
+def set_user(cache, *rules):
+    with redis.Redis(HOST, cache.port, username="vault", password=cache.password) as admin:
+        admin.execute_command("ACL", "SETUSER", *rules)
+
+
+def test_a_mistyped_password_of_redis_starts_no_task(lab, cache):
+    url = f"redis://{HOST}:{cache.port}"
+    rotate_past_a_typo(lab, url, lambda new: set_user(cache, "default", "on", f">{new}"))
+
+
+def test_a_mistyped_password_of_mariadb_starts_no_task(lab, require, tmp_path_factory):
+    require(MariaDb.program)
+    with closing(MariaDb(tmp_path_factory.mktemp("db") / "data")) as server:
+        server.execute("CREATE USER shop", "GRANT SELECT ON shop.* TO shop")
+        url = f"mysql://shop@{HOST}:{server.port}/shop"
+        rotate_past_a_typo(
+            lab, url, lambda new: server.execute(f"ALTER USER shop IDENTIFIED BY '{new}'")
+        )
+
+
+def test_redis_refuses_a_user_that_a_restart_has_dropped_and_nothing_else(cache):
+    precheck = Precheck(engine=Engine.REDIS, host=HOST, port=cache.port)
+    login = {"username": "v-shop", "password": "c4n4ry"}
+    set_user(cache, "v-shop", "on", ">c4n4ry")
+    assert log_in(precheck, login) == ""
+    cache.close()
+    with pytest.raises(VaultRefused, match=r"cannot be reached \(ConnectionRefusedError\)"):
+        log_in(precheck, login)
+    cache.start()
+    assert log_in(precheck, login, worked_before=True).startswith("redis refuses it")

@@ -1,0 +1,105 @@
+"""A mistyped KV value costs no task: its server must accept it first."""
+
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import pytest
+from psycopg.sql import SQL, Identifier, Literal
+
+from tests.support.prechecks import rotate_past_a_typo
+from tests.support.processes import eventually
+
+HEADERS = {"Authorization": "Bearer {{ password }}"}
+
+
+class Api(BaseHTTPRequestHandler):
+    """`/me` needs a key, `/open` needs none, `/moved` redirects, and `/hangs` waits."""
+
+    def do_GET(self):
+        key = self.headers["Authorization"].encode("latin-1").decode().removeprefix("Bearer ")
+        self.server.paths.append(self.path)
+        if self.path == "/hangs":
+            self.server.release.wait()
+        usual = 200 if key in self.server.keys else 401
+        self.send_response({"/open": 200, "/moved": 302}.get(self.path, usual))
+        self.send_header("Location", "/open")
+        self.end_headers()
+        self.wfile.write(key.encode())  # providers quote a wrong key
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def api():
+    with ThreadingHTTPServer(("127.0.0.1", 0), Api) as server:
+        server.keys, server.paths, server.release = set(), [], threading.Event()
+        server.url = f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        server.release.set()
+        server.shutdown()
+
+
+def test_a_mistyped_password_of_postgresql_starts_no_task(lab, postgres):
+    user = Identifier(lab.name("shop"))
+    postgres.execute(SQL("create role {} login").format(user))
+    url = f"postgresql://{lab.name('shop')}@{postgres.host}:{postgres.port}/postgres"
+    alter = SQL("alter role {} password {}")
+    try:
+        rotate_past_a_typo(lab, url, lambda new: postgres.execute(alter.format(user, Literal(new))))
+    finally:
+        postgres.execute(SQL("drop role {}").format(user))
+
+
+def test_a_mistyped_key_of_an_api_starts_no_task(lab, api):
+    rotate_past_a_typo(lab, {"url": f"{api.url}/me", "headers": HEADERS}, api.keys.add)
+
+
+def test_check_refuses_a_precheck_that_tests_nothing_and_follows_no_redirect(lab, api):
+    lab.rotate("key")
+    prechecks = [{"url": api.url + path, "headers": HEADERS} for path in ("/open", "/moved")]
+    lab.secret("key", {}, precheck=prechecks)
+    said = " ".join(lab.cli("check", code=3).split())
+    assert "/open accepts a wrong value" in said
+    assert "status 302" in said
+    assert sorted(api.paths) == ["/moved", "/open"]
+
+
+def test_check_refuses_a_postgresql_that_asks_for_no_password(lab, postgres):
+    lab.rotate("key")
+    lab.secret("key", {}, precheck=f"postgresql://{postgres.host}:{postgres.port}/postgres")
+    ((path,),) = postgres.rows("show hba_file")
+    rules = Path(path).read_text()
+    try:
+        Path(path).write_text(f"host postgres all {postgres.host}/32 trust\n{rules}")
+        postgres.execute("select pg_reload_conf()")
+        eventually(lambda: "accepts a wrong value" in " ".join(lab.cli("check", code=None).split()))
+    finally:
+        Path(path).write_text(rules)
+        postgres.execute("select pg_reload_conf()")
+    eventually(lambda: "refuses a wrong value" in lab.cli("check", code=None))
+
+
+def test_a_server_that_hangs_holds_only_its_write_until_that_is_approved(lab, api):
+    lab.behind_guard()
+    lab.rotate("db", user="u1")
+    lab.rotate("other")
+    lab.secret("db", {"api": {}}, precheck={"url": f"{api.url}/hangs", "headers": HEADERS})
+    lab.secret("user", {"api": {}}, kv={"path": "db", "field": "user"})
+    lab.secret("other", {})
+    lab.service("api", replicas=1)
+    lab.sync()
+    before = lab.swarm.references(lab.name("api"))
+    lab.rotate("db", user="u2")
+    lab.rotate("other")
+    with lab.loop() as loop:
+        loop.step(vault=True)
+    assert (2 in lab.versions("db"), 2 in lab.versions("other")) == (False, True)
+
+    assert "did not answer" in lab.cli("sync", code=3)
+    assert lab.swarm.references(lab.name("api")) == before
+    assert "untested" in lab.cli("approve", lab.name("db"))
+    lab.start()
+    eventually(lambda: 2 in lab.versions("db"))
