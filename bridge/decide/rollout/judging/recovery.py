@@ -334,6 +334,8 @@ def end_of_long_try(rollout: Assessment, binding: Binding) -> float | None:
     tries = current.retry_record_for(service.id)
     if not (tries and tries.count and service.matches_template_hash(tries.template_hash)):
         return None
+    if current.leased:
+        return None  # a credential may expire meanwhile
     if rollout.health.has_swarm_given_up or not service.always_restarts:
         return None  # only an update may start its next task
     if time_last_up_before_update(current, service.id) is not None or not current.baked_anywhere:
