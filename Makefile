@@ -264,7 +264,7 @@ docs-site: ## Build the documents as a site, in build/site; broken links are err
 LOCK := $(BIN)/uv pip compile -q --universal --python-version 3.15 --generate-hashes --no-annotate --no-header --upgrade
 lock: $(STAMP) ## Update the locked versions of all dependencies
 	$(BIN)/python -m pip install --quiet uv
-	$(LOCK) --extra mysql --extra postgresql pyproject.toml -o requirements/run.txt
+	$(LOCK) --extra mysql --extra postgresql --extra redis pyproject.toml -o requirements/run.txt
 	$(LOCK) pyproject.toml --group dev -o requirements/dev.txt
 	for group in image site moto django; do $(LOCK) --group pyproject.toml:$$group -o requirements/$$group.txt || exit; done
 	echo hatchling | $(LOCK) - -o requirements/wheel.txt
