@@ -63,8 +63,11 @@ class RollRecord:
         skipped: Whether the service already had this version's content, and kept its tasks.
         run: The shortest run, in seconds, after which a task exited with 0 before this rollout; 0
             if its tasks stayed up.
+        job: Whether release 0.2.0 guessed that the service is a job. The value is kept in the
+            label, but no rule reads it.
         longest_run: The longest run that is known of a worker, in seconds; 0 if none is.
         scaled_from: The count that a job had when the bridge scaled it to 0; else 0.
+        uptime: A server's longest uptime, as releases up to 0.10.0 stored it; no rule reads it.
         starts_in_vain: Whether deploys have repeatedly replaced the service's tasks before any was
             up.
     """
@@ -82,8 +85,10 @@ class RollRecord:
     untried: bool = False
     skipped: bool = False
     run: float = 0.0
+    job: bool = False
     longest_run: float = 0.0
     scaled_from: int = 0
+    uptime: int = 0
     starts_in_vain: bool = False
 
     @property
@@ -102,9 +107,11 @@ class RollRecord:
 
     def write(self) -> str:
         """Serialise the rollout record for a version's label ``roll.<service id>``."""
-        numbers = only_set(run=self.run, longest=self.longest_run, scaled=self.scaled_from)
+        numbers = only_set(
+            run=self.run, longest=self.longest_run, scaled=self.scaled_from, up=self.uptime
+        )
         if self.is_done_and_cannot_reopen:
-            details = only_set(repairs=self.repairs, skipped=self.skipped, **numbers)
+            details = only_set(repairs=self.repairs, skipped=self.skipped, **numbers, job=self.job)
             return json.dumps({"at": self.at, "done": self.done, **details})
         raw = {
             "before": list(self.before),
@@ -122,6 +129,7 @@ class RollRecord:
             repairs=self.repairs,
             untried=self.untried,
             in_vain=self.starts_in_vain,
+            job=self.job,
         )
         return json.dumps(raw | optional)
 
@@ -145,8 +153,10 @@ class RollRecord:
             untried=bool(raw.get("untried")),
             skipped=bool(raw.get("skipped")),
             run=float(raw.get("run", 0.0)),
+            job=bool(raw.get("job")),
             longest_run=float(raw.get("longest", 0.0)),
             scaled_from=int(raw.get("scaled", 0)),
+            uptime=int(raw.get("up", 0)),
             starts_in_vain=bool(raw.get("in_vain")),
         )
         _ = record.baseline_ids  # raises if a reference is malformed
