@@ -13,7 +13,7 @@ from bridge.keys.base import KeyErrors, ModelWithRules, Text, default_of
 from bridge.keys.locations import resolve_path_in_folder, split_url, url_error
 from bridge.keys.values import Interval
 from bridge.model.configuration.probe import Engine, Precheck, Tls
-from bridge.model.content.template import fields_read_by_template, template_error
+lazy from bridge.model.content.template import fields_read_by_template, template_error
 
 _SCHEMES = {
     "postgresql": (Engine.POSTGRESQL, 5432),

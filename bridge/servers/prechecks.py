@@ -6,9 +6,9 @@ from http import HTTPStatus
 
 from bridge.errors import ContentRefused, VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck
-from bridge.model.content.template import render_template
 from bridge.servers.database_login import TIMEOUT, log_in
 from bridge.servers.probe_attempt import request_status
+lazy from bridge.model.content.template import render_template
 
 
 @dataclass(frozen=True, slots=True)
