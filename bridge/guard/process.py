@@ -115,13 +115,14 @@ def _reload(server: Guard, start: GuardStart) -> None:
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,  # a traceback may quote the file
             check=True,
+            timeout=30,  # meanwhile no signal is handled
         )
         answer = json.loads(child.stdout)
         problems = answer["problems"]
         if not problems:
             server.rules = _rules_of(answer["names"], start)
             logs.logger().info(Event.CONFIGURATION_RELOADED)
-    except OSError, subprocess.CalledProcessError, ValueError, KeyError, TypeError:
+    except OSError, subprocess.SubprocessError, ValueError, KeyError, TypeError:
         # There is no memory for a child, or an upgrade has replaced the program's files.
         problems = [f"{start.config}: the process that reads it has failed: restart the guard"]
     for problem in problems:
