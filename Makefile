@@ -14,10 +14,11 @@ STAMP := $(VENV)/.python
 # when it is free.
 PYTEST := $(BIN)/python -m pytest -n 7 --maxschedchunk 1
 # `house` runs these: the checks of the code, and the unit tests of the core, with branch coverage. What
-# operators are told of their commands is decided there, too. Measuring more than doubles their time, so
-# `make test` leaves them to `house` only with COVERAGE=yes, as in CI.
+# operators are told of their commands, and what the status shows, is decided there, too. Measuring more than
+# doubles their time, so `make test` leaves them to `house` only with COVERAGE=yes, as in CI.
 CORE := tests/unit/decide tests/unit/model tests/unit/guard tests/unit/operate/test_requests.py \
-	tests/unit/operate/test_from_vault.py
+	tests/unit/operate/test_from_vault.py tests/unit/operate/test_approve_restarts.py \
+	tests/unit/report/status tests/unit/report/terminal tests/unit/report/test_hand_made.py
 HOUSE := tests/house $(CORE)
 # What a plain `pytest` selects. An option -m replaces the one in pyproject.toml, so it repeats this.
 SHORT := not acceptance and not engines and not delivery and not backends
