@@ -149,7 +149,7 @@ tests:
         secret: db
       exp_annotations:
         summary: db is overdue for rotation
-        description: The content in use is older than max_age allows.
+        description: The content in use is older than max_age allows, or its certificate ends soon.
         runbook_url: docs/how-to/runbook.md#vaultbridgerotationoverdue
   - eval_time: 38m
     alertname: VaultBridgeRotationOverdue

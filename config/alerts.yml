@@ -47,7 +47,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.secret }} is overdue for rotation"
-          description: The content in use is older than max_age allows.
+          description: The content in use is older than max_age allows, or its certificate ends soon.
           runbook_url: docs/how-to/runbook.md#vaultbridgerotationoverdue
 
       # --- leases ---------------------------------------------------------------------------------

@@ -1,8 +1,12 @@
 """Age belongs to the content: a version with a value that is not new is no rotation."""
 
 import csv
+import time
 
 import pytest
+
+from bridge.model.text.times import timestamp
+from tests.support.pem import ISSUER, NEW, make_pair
 
 pytestmark = pytest.mark.delivery
 
@@ -55,3 +59,21 @@ def test_only_a_new_value_restarts_the_age(lab, on_unchanged):
     rows = csv.DictReader(lab.cli("evidence", "--csv").splitlines())
     unchanged = [row["version"] for row in rows if row["act"] == "good" and row["unchanged"]]
     assert unchanged == ["2", "3", "4", "6"]
+
+
+def test_a_certificate_in_kv_that_ends_is_overdue_until_it_is_renewed(lab):
+    lab.settings(rollout={"bake": "1s"})
+    lab.service("api", replicas=1)
+    lab.secret("db", {"api": {}})
+    ending = make_pair("www.example.net", ISSUER, days=40 / 86400)
+    lab.vault.write(lab.mount, "db", password=ending.cert)
+    lab.sync()
+    end = ending.certificate.not_valid_after_utc.timestamp()
+    time.sleep(max(0, end - time.time()))
+    status = lab.status()["db"]
+    assert (status["state"], status["reason"]) == ("Synced", "Overdue")
+    assert timestamp(end) in status["message"]
+
+    lab.vault.write(lab.mount, "db", password=NEW.cert)
+    lab.sync()
+    assert lab.status()["db"]["reason"] == "UpToDate"

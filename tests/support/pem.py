@@ -43,7 +43,7 @@ class Pair:
 
 
 def make_pair(
-    name: str, issuer: Pair | None = None, *, ca: bool = False, days: int = 30, key: Any = None
+    name: str, issuer: Pair | None = None, *, ca: bool = False, days: float = 30, key: Any = None
 ) -> Pair:
     """Return a certificate that expires in ``days``; without an issuer it is self-signed."""
     key, now = key or ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)

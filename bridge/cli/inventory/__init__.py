@@ -14,7 +14,7 @@ lazy from bridge.report.vault_status import inventory
 
 
 @command
-@click.option("--overdue", is_flag=True, help="Show only secrets that are older than `max_age`.")
+@click.option("--overdue", is_flag=True, help="Show only secrets that are overdue for rotation.")
 @click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
 @status_option("in each KV mount that the token sees")
 @click.option(

@@ -36,7 +36,7 @@ from bridge.decide.cycle import PlanWithSteps
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.observed import is_bridge_service
 from bridge.decide.services.progress import candidate_version_ids
-from bridge.decide.versions.content_age import max_age_deadline_of
+from bridge.decide.versions.overdue import rotation_deadline_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Chain, affected_names
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition, ServiceEvidence
@@ -259,8 +259,8 @@ def _wakeup_times_by_secret(decided: PlanWithSteps) -> Iterator[tuple[str, float
     for condition in decided.plan.conditions:
         yield from ((condition.name, at) for at in unassigned)
     for target in decided.versions.targets:
-        if age := max_age_deadline_of(target, context.world, context.now):
-            yield target.secret.name, age.overdue_at
+        if age := rotation_deadline_of(target, context.world, context.now):
+            yield from ((target.secret.name, at) for at in age.changes_at)
 
 
 def _secrets_to_decide_every_cycle(decided: PlanWithSteps) -> Iterator[str]:

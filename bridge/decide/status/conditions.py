@@ -87,6 +87,7 @@ def build_condition(
         changed=_last_change_at(services, stored),
         overdue_at=row.age.overdue_at if row.age else None,
         overdue=row.is_overdue,
+        certificate_expires=row.age.certificate_expires if row.age else None,
         leases=row.leases
         if target
         else lease_conditions_of_removed_entry(row.leases, row.deadlines),

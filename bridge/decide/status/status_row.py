@@ -13,7 +13,7 @@ from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.reporting.findings import findings_of
 from bridge.decide.rollout.reporting.unrepaired import may_delay_update_for_long
 from bridge.decide.rollout.service import ServiceRollout
-from bridge.decide.versions.content_age import MaxAgeDeadline
+from bridge.decide.versions.overdue import RotationDeadline
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.configuration.desired import AskedBy
 from bridge.model.cycle.conditions import Hold, LeaseCondition
@@ -71,7 +71,7 @@ class StatusRow:
     alarm: Hold | None = None
     deadlines: Sequence[CredentialDeadline] = ()
     leases: tuple[LeaseCondition, ...] = ()
-    age: MaxAgeDeadline | None = None
+    age: RotationDeadline | None = None
     outages: Mapping[str, Reason] = field(default_factory=dict)
 
     @property
@@ -81,7 +81,7 @@ class StatusRow:
 
     @property
     def is_overdue(self) -> bool:
-        """Whether the content in use is older than ``max_age``."""
+        """Whether the content in use is overdue for rotation."""
         return self.age is not None and self.age.notice is not None
 
     def holds_except_routine_waits(self) -> list[Hold]:

@@ -33,11 +33,11 @@ from bridge.decide.status.status_row import (
     with_services_on_hand_made_secret,
 )
 from bridge.decide.versions.choose import VersionDecision
-from bridge.decide.versions.content_age import MaxAgeDeadline, max_age_deadline_of
 from bridge.decide.versions.notices import (
     content_change_notices,
     damaged_first_value_warnings,
 )
+from bridge.decide.versions.overdue import RotationDeadline, rotation_deadline_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Chain
 from bridge.model.cycle.conditions import Condition, Hold
@@ -65,7 +65,7 @@ def assemble_plan(
     ages = {
         target.secret.name: age
         for target in targets
-        if (age := max_age_deadline_of(target, context.world, context.now))
+        if (age := rotation_deadline_of(target, context.world, context.now))
     }
     overdue = [age.notice for age in ages.values() if age.notice]
     decision = replace(
@@ -141,7 +141,7 @@ def _status_rows(
     *,
     reported: Iterable[StatusFinding],
     deadlines: Sequence[CredentialDeadline],
-    ages: Mapping[str, MaxAgeDeadline],
+    ages: Mapping[str, RotationDeadline],
 ) -> Iterator[StatusRow]:
     """Yield the inputs for each row of the status.
 
@@ -227,10 +227,10 @@ def _is_notice_only_for_status(notice: Hold, context: Context) -> bool:
 
 
 def _next_wakeup(
-    decision: Decision, ages: Iterable[MaxAgeDeadline], context: Context
+    decision: Decision, ages: Iterable[RotationDeadline], context: Context
 ) -> float | None:
     times = [*decision.wake, *(backoff.until for backoff in context.memory.backoffs.values())]
-    times += (age.overdue_at for age in ages)
+    times += (at for age in ages for at in age.changes_at)
     return min((at for at in times if at > context.now), default=None)
 
 

@@ -1,4 +1,4 @@
-"""Find out how old each version's value is, and report one in use that exceeds ``max_age``.
+"""Find out how old each version's value is.
 
 Say that `db_v1` was written in January, and that `db_v2` repeats its password in June. The content
 of `db_v2` then dates from January, so the write does not satisfy ``max_age``.
@@ -7,33 +7,21 @@ Content is as old as the earliest version that is known to have had the same byt
 trailing newline. A new version is compared with earlier versions when it is created, and keeps the
 result in a label. The label is written later for adopted versions, for versions from a release of
 the bridge without that label, and when the configuration changes which files count.
-
-For ``max_age``, the oldest content that a live task holds counts; if no task holds any, that of the
-newest mirrored version. A newer value in Vault does not help while tasks hold the former one. Being
-overdue causes no hold, rollout or revocation.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.versions.target import SecretTarget
-from bridge.model.advice.step import (
-    Setting,
-    Step,
-    Steps,
-    Wait,
-)
-from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import Format
 from bridge.model.cycle.actions import Annotate, CreateSecret, EarlierContent
-from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import ContentDates, FieldRecord
 from bridge.model.stored.same_content import has_same_value
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.text.times import duration_text, parse_nanoseconds, parse_seconds, timestamp
+from bridge.model.text.times import parse_nanoseconds, parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.labels import CONTENT
 from bridge.model.versions.source import Identity, hand_made_identity
@@ -319,73 +307,6 @@ def _content_dates_kept_when_mirrored_again(
     return dates[former.id]
 
 
-# --- content that is older than `max_age` ---------------------------------------------------------
-
-
-@dataclass(frozen=True, slots=True)
-class MaxAgeDeadline:
-    """The time at which the value that a secret's tasks use becomes older than ``max_age``.
-
-    Attributes:
-        overdue_at: The time from which the secret is overdue for rotation, seconds since the epoch.
-        notice: The notice to report; None if the secret is not overdue yet.
-    """
-
-    overdue_at: float
-    notice: Hold | None
-
-
-def max_age_deadline_of(target: SecretTarget, world: World, now: float) -> MaxAgeDeadline | None:
-    """Return a secret's ``max_age`` deadline; None if it has no limit, or no version."""
-    limit = target.secret.max_age
-    if limit is None:
-        return None
-    dates = content_dates_by_version(target.all_versions, world, target.secret.never_rotated_files)
-    used = _version_with_oldest_content(target.all_versions, dates, world) or target.newest_usable
-    if used is None:
-        return None
-    content = dates[used.id]
-    overdue_at = parse_seconds(content.created) + limit
-    if overdue_at > now:
-        return MaxAgeDeadline(overdue_at, None)
-    created = timestamp(parse_seconds(content.created))
-    subject = str(used.name)
-    if content.is_older_than(used.identity.created):
-        subject = f"the {content.oldest_part or 'content'} of {subject}"
-    message = f"{subject} in use dates from {created}, older than `max_age: {duration_text(limit)}`"
-    steps = _advice_for_overdue_secret(target, used, dates, now - limit)
-    notice = Hold(secret=target.secret.name, reason=Reason.OVERDUE, message=message, steps=steps)
-    return MaxAgeDeadline(overdue_at, notice)
-
-
-def _advice_for_overdue_secret(
-    target: SecretTarget, used: SecretVersion, dates: Mapping[str, ContentDates], too_old: float
-) -> Steps:
-    """Return advice for an operator whose secret has a value older than ``max_age``.
-
-    Args:
-        too_old: The time ``max_age`` ago. A value that was written then or earlier is overdue.
-    """
-    current = next((v for v in target.versions if v.identity == target.current), used)
-    content = dates[current.id]
-    repeated = content.is_older_than(current.identity.created)
-    newer = target.vault_version is not None and target.vault_version > used.identity.version
-    is_current = current.identity.version == target.vault_version
-    no_help = is_current and repeated and parse_seconds(content.created) <= too_old
-    if newer and not no_help:
-        awaited = current.name if is_current else f"v{target.vault_version}"
-        return (Step(f"wait until every task has {awaited}", Wait()),)
-    steps = USUAL_STEPS[Reason.OVERDUE]
-    if content.field:
-        when = "nobody rotates it"
-        return (*steps, Step(f"take the field {content.field} out of this secret", when=when))
-    if repeated and content.oldest and not target.secret.leased:
-        when = "nobody rotates it"
-        exempt = Step(f"exempt the file {content.oldest}", Setting("rotates", "false"), when=when)
-        return (*steps, exempt)
-    return steps
-
-
 def oldest_running_content_date(
     versions: Sequence[SecretVersion], world: World, ageless: Collection[str] | None = None
 ) -> float | None:
@@ -396,11 +317,11 @@ def oldest_running_content_date(
     if not _has_running_task(versions, world):
         return None
     dates = content_dates_by_version(versions, world, ageless)
-    used = _version_with_oldest_content(versions, dates, world)
+    used = version_with_oldest_content(versions, dates, world)
     return parse_seconds(dates[used.id].created) if used else None
 
 
-def _version_with_oldest_content(
+def version_with_oldest_content(
     versions: Iterable[SecretVersion], dates: Mapping[str, ContentDates], world: World
 ) -> SecretVersion | None:
     """Return the version with the oldest content among those that running or starting tasks have.

@@ -332,9 +332,10 @@ class Condition:
             has any.
         versions: Mirrored versions, oldest first.
         created: When the oldest content that a task has was first written, seconds since the epoch.
-        overdue_at: When the content in use exceeds ``max_age``, seconds since the epoch; None
-            without a ``max_age``.
+        overdue_at: When the content in use exceeds ``max_age``, or its certificate is about to
+            end, seconds since the epoch; None without either.
         overdue: Whether ``overdue_at`` has passed.
+        certificate_expires: When the first of the KV certificates in use ends.
         freed: The mirrored versions with unused values, oldest first. Each has the names of those
             fields, or no names if all its values are unused.
         leases: Generations whose credential is still valid, oldest first.
@@ -375,6 +376,7 @@ class Condition:
     created: float | None = None
     overdue_at: float | None = None
     overdue: bool = False
+    certificate_expires: float | None = None
     freed: tuple[tuple[VersionName, tuple[str, ...]], ...] = ()
     leases: tuple[LeaseCondition, ...] = ()
     rotation: str = ""

@@ -264,9 +264,9 @@ class Rank(IntEnum):
     Somebody waits for the answer.
     """
     OVERDUE = auto()
-    """The content is older than `max_age`.
+    """The content is overdue for rotation.
 
-    It breaks a rule that the configuration sets.
+    It breaks a rule of the configuration, or its certificate ends soon.
     """
     LEASE_UNSTABLE = auto()
     """Credentials are lost again and again.

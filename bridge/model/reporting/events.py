@@ -287,7 +287,7 @@ EVENTS: Mapping[Event, EventDefinition] = {
     ),
     Event.OVERDUE: EventDefinition(
         "warning",
-        "content in use is older than `max_age`; one line with `count` where more than five are",
+        "content in use is [overdue](age.md); one line with `count` where more than five are",
         ("reason", "message"),
     ),
     Event.STARTED: EventDefinition("info", "the service starts", ("program_version", "secrets")),

@@ -186,12 +186,12 @@ CREATED = _leader_only_metric(
 )
 OVERDUE = _leader_only_metric(
     "secret_overdue",
-    "1 where the content in use is older than max_age allows.",
+    "1 where the content in use is older than max_age allows, or its certificate ends soon.",
     "secret",
 )
 OVERDUE_AT = _leader_only_metric(
     "secret_overdue_timestamp_seconds",
-    "When the content in use becomes older than max_age allows, in Unix time.",
+    "When the content in use becomes overdue for rotation, in Unix time.",
     "secret",
 )
 LAG = _leader_only_metric(

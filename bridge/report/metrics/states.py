@@ -214,3 +214,5 @@ def _certificate_expiries(
         certificates = tuple(lease for lease in condition.leases if lease.serial)
         if certificates and (lease := replace(condition, leases=certificates).running_lease):
             yield (condition.name,), lease.max_expiry
+        else:
+            yield (condition.name,), condition.certificate_expires

@@ -202,7 +202,7 @@ def _problems_of_secret(condition: Condition) -> Iterator[tuple[Problem, str]]:
     if condition.overdue:
         own_message = condition.message if condition.reason == Reason.OVERDUE else ""
         problem = Problem(ProblemSubject(Topic.OVERDUE, condition.name, ""), Reason.OVERDUE)
-        yield problem, own_message or "the content in use is older than `max_age`"
+        yield problem, own_message or "the content in use is overdue for rotation"
 
 
 def _is_reported_as_failure(hold: Hold, failing: Collection[tuple[str, str]]) -> bool:

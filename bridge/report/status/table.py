@@ -237,8 +237,9 @@ _BEFORE_EXPIRY = {
 
 
 def _status_table(conditions: list[Condition], now: float, *, wide: bool) -> Table:
-    """Return the table. It has a column for leases only if there are any."""
+    """Return the table. It has a column for expiries only if there are any."""
     endings = {lease.invalidated_by for condition in conditions for lease in condition.leases}
+    endings.update(InvalidatedBy.EXPIRY for c in conditions if c.certificate_expires)
     expiry_title = _EXPIRY_TITLES[min(endings)] if len(endings) == 1 else "TTL"
     titles = ["VAULT", "RUNNING", "STATE", "REASON", "TASKS", "CHANGED"]
     titles += [
@@ -269,6 +270,7 @@ def _secret_row_cells(
 ) -> list[str | Text]:
     lease = condition.running_lease
     expires = lease.expires if lease and not condition.has_lost_credential else None
+    expires = expires or condition.certificate_expires
     running = short_name(condition.running_name, condition.running_version)
     state = Text(condition.state, style=STYLE_BY_STATE[condition.state])
     cells: list[str | Text] = [

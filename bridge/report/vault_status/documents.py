@@ -59,7 +59,7 @@ class SecretStatus:
         resumes: When a held rollout continues by itself, as when a window opens; RFC 3339.
         certificates: Newest first.
         created: When the content in use was first written; RFC 3339, like the other times.
-        overdue: Whether that content is older than ``max_age``.
+        overdue: Whether that content is overdue for rotation.
         expires: When the credential in use stops working, even if it is renewed until then.
         cause: The root cause, on which the advice in ``to_do`` is based.
         error: The cause of the current version's failure, which readers show in place of
@@ -136,7 +136,7 @@ class SecretRow:
     Attributes:
         state: The secret's state. While a rotation is unfinished it is not ``Synced``, even if all
             services are up to date.
-        overdue: Whether the value in use is older than ``max_age``; None if that is unknown.
+        overdue: Whether the value in use is overdue for rotation; None if that is unknown.
     """
 
     secret: str

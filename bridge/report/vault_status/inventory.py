@@ -147,7 +147,7 @@ def _as_unconfirmed_row(row: SecretRow, state: str, verdict: WaitVerdict, now: f
 
 
 def with_only_overdue_rows(listing: InstanceListing) -> InstanceListing:
-    """Return the listing with only the secrets whose value is older than their ``max_age``.
+    """Return the listing with only the secrets that are overdue for rotation.
 
     Secrets for which that is unknown are kept too, as long as the instance is ``Running``. If its
     bridge is absent or its status is out of date, they are dropped: the instance's own state then

@@ -198,7 +198,7 @@ def _credential_expiry(condition: Condition, now: float) -> float | None:
     """Return when the credential in use expires even if it is renewed; None if that is unknown."""
     lease = condition.running_lease
     if lease is None:
-        return None
+        return condition.certificate_expires
     if condition.has_lost_credential and (lease.max_expiry or now) > now:
         return None  # it has stopped working early, at an unknown time
     if lease.invalidated_by == InvalidatedBy.EXPIRY:

@@ -1,0 +1,101 @@
+"""A certificate that somebody wrote to KV does not expire while all is green."""
+
+import io
+import re
+
+import pytest
+from rich.console import Console
+
+from bridge.model.cycle.plan import CycleReport
+from bridge.model.reasons import Reason, State
+from bridge.model.reporting.vitals import HeartbeatRecord
+from bridge.model.text.times import parse_seconds, timestamp
+from bridge.report.http.answers import BridgeState
+from bridge.report.metrics.states import state_metrics
+from bridge.report.next_step import next_step
+from bridge.report.page import page_of, read_query
+from bridge.report.page.render import render_page
+from bridge.report.status.table import print_status
+from tests.model.harness.proxy import Proxy, pair
+from tests.support.builders import plan_of
+from tests.support.pem import ISSUER, NEW, OLD, ROOT, make_pair
+from tests.support.status_documents import build_status_documents
+
+DAY = 86400.0
+YEARLY = make_pair("www.example.net", ISSUER, days=365)
+
+
+def end_of(made):
+    return made.certificate.not_valid_after_utc.timestamp()
+
+
+def condition_at(proxy, now):
+    plan = plan_of(proxy.desired, proxy.look_at_all(), now=now)
+    return next(condition for condition in plan.conditions if condition.name == "crt")
+
+
+def test_it_is_overdue_thirty_days_before_its_end_without_max_age():
+    proxy, end = Proxy(**pair(YEARLY)), end_of(YEARLY)
+    before, after = (condition_at(proxy, end - 30 * DAY + late) for late in (-1, 0))
+    assert (before.reason, before.certificate_expires) == (Reason.UP_TO_DATE, end)
+    assert (after.state, after.reason) == (State.SYNCED, Reason.OVERDUE)
+    assert after.message == f"the certificate in v1 expires at {timestamp(end)}"
+    assert next_step(after) == "write a new value to Vault"
+    assert "expired at" in condition_at(proxy, end).message
+    assert proxy.condition("key").overdue_at is None
+
+
+def test_a_job_that_renews_after_two_thirds_raises_no_alarm():
+    proxy, end = Proxy(**pair(OLD)), end_of(OLD)
+    written = proxy.condition("crt").created
+    assert not condition_at(proxy, written + (end - written) * 0.7).overdue
+    assert condition_at(proxy, written + (end - written) * 0.8).overdue
+
+
+def test_the_certificate_that_the_tasks_have_counts():
+    proxy = Proxy(**pair(OLD))
+    proxy.run("pause crt")
+    proxy.renew(**pair(YEARLY))
+    assert proxy.condition("crt").certificate_expires == end_of(OLD)
+    proxy.run("resume crt")
+    proxy.settle()
+    assert proxy.condition("crt").certificate_expires == end_of(YEARLY)
+
+
+@pytest.mark.parametrize("text", [ROOT.cert + ISSUER.cert, "no certificate"], ids=["CAs", "text"])
+def test_a_bundle_has_no_end(text):
+    condition = Proxy(crt=text).condition("crt")
+    assert (condition.certificate_expires, condition.overdue_at) == (None, None)
+
+
+def test_the_status_in_vault_has_the_end():
+    proxy = Proxy(**pair(NEW))
+    status = build_status_documents(proxy.desired, proxy.look_at_all(), proxy.plan).documents
+    assert parse_seconds(status["secrets/crt"].expires) == end_of(NEW)
+
+
+def test_status_the_page_and_the_metric_have_the_end():
+    proxy = Proxy(**pair(NEW))
+    now = end_of(NEW) - 17.5 * DAY
+    world = proxy.look_at_all()
+    report = CycleReport(at=now, took=0.1, world=world, plan=proxy.plan)
+    state = BridgeState(
+        now=now,
+        desired=proxy.desired,
+        settings=proxy.settings,
+        vitals=HeartbeatRecord(at=0.0, cycles=1),
+        age=1.0,
+        report=report,
+        last_report=report,
+    )
+    metrics = {metric.name: metric.samples for metric in state_metrics(state, report, {})}
+    (sample,) = metrics["vault_bridge_certificate_expires_timestamp_seconds"]
+    assert (sample.labels, sample.value) == ({"secret": "crt"}, end_of(NEW))
+
+    page = render_page(page_of(state, read_query("")))
+    assert re.findall(r"certificate left: </span>\s*(\w+)", page) == ["17d"]
+    assert page.count('<span class="left"></span>') == 1  # a phone hides the key's
+
+    console = Console(file=io.StringIO(), width=200)
+    print_status(proxy.plan.conditions, console, now)
+    assert re.search(r"(?s)EXPIRES.*crt [^\n]* 17d ", console.file.getvalue())
