@@ -5,7 +5,7 @@ newer value in Vault does not help while tasks hold the former one. Being overdu
 rollout or revocation.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.versions.content_age import content_dates_by_version, version_with_oldest_content
@@ -61,8 +61,10 @@ def rotation_deadline_of(target: SecretTarget, world: World, now: float) -> Rota
     ]
     if secret.max_age is not None:
         limits.append(_max_age_limit(target, oldest, dates, secret.max_age, now))
-    if not limits:
-        return None
+    return _earliest(limits) if limits else None
+
+
+def _earliest(limits: Sequence[RotationDeadline]) -> RotationDeadline:
     return RotationDeadline(
         min(limit.overdue_at for limit in limits),
         next((limit.notice for limit in limits if limit.notice), None),
