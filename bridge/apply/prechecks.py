@@ -1,20 +1,25 @@
 """Runs the prechecks of new KV versions in threads, so that no cycle waits for a server (I8).
 
 The action that mirrors a version starts them, and ends without effect. It is repeated until it
-finds their results. Only the threads keep the value.
+finds their results. Only the threads keep the value. A precheck of unchanged fields is not run, and
+secrets share their tries, since each failed login brings an account nearer to its lock-out.
 """
 
+import hmac
 import json
-from collections.abc import Callable, Iterable, Mapping
+import secrets
+from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import Future
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from bridge.apply.damage import Fields, RenderedVersion
 from bridge.apply.version_reader import ReadVersion, read_kv_fields
+from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import TrailingNewline
 from bridge.model.configuration.probe import Precheck, digest_of_prechecks
 from bridge.model.content.fields import fields_as_strings
+from bridge.model.content.payload import fields_used
 from bridge.model.cycle.actions import CreateSecret, DuePrechecks
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
@@ -36,13 +41,23 @@ MAX_PARALLEL = 4
 
 @dataclass(frozen=True, slots=True)
 class _Try:
+    """One try at one server. The secrets that read the same write and fields share it.
+
+    Attributes:
+        waiting: The secrets that have yet to take its result.
+        answered: Those that have taken it, and need a new try when they ask again.
+    """
+
     identity: Identity
-    results: Mapping[Precheck, Future[PrecheckFailure | None]]
+    precheck: Precheck
+    result: Future[PrecheckFailure | None]
     began: float
+    waiting: set[str] = field(default_factory=set)
+    answered: set[str] = field(default_factory=set)
 
 
 class Prechecker:
-    """Keeps the running try of each secret.
+    """Keeps the recent tries.
 
     Args:
         clock: Monotonic seconds.
@@ -50,19 +65,24 @@ class Prechecker:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._tries: dict[str, _Try] = {}
+        self._key = secrets.token_bytes()
+        self._tries: dict[tuple[Identity, Precheck, bytes], _Try] = {}
 
     def outcome_while_waiting(self, action: CreateSecret) -> Outcome | None:
         """Return an outcome if the action's try is running or must queue, so Vault is not read."""
         if action.prechecks is None:
             return None
-        if own := self._try_of(action, action.prechecks):
-            must_wait = bool(self._unanswered(own))
+        now = self._clock()
+        self._tries = {key: t for key, t in self._tries.items() if now <= t.began + MAX_AGE}
+        tries = self._tries.values()
+        own = [t for t in tries if t.identity == action.identity and action.secret in t.waiting]
+        if own:
+            must_wait = any(map(self._is_running, own))
         else:
-            busy = [(p.host, p.port) for t in self._tries.values() for p in self._unanswered(t)]
+            busy = [(t.precheck.host, t.precheck.port) for t in tries if self._is_running(t)]
             servers = ((p.host, p.port) for p in action.prechecks.prechecks)
             must_wait = max(map(busy.count, servers)) >= MAX_PARALLEL
-        return _waiting(action, action.prechecks) if must_wait else None
+        return _waiting(action, action.prechecks.prechecks) if must_wait else None
 
     def labels_or_outcome(
         self, action: CreateSecret, version: RenderedVersion, read: ReadVersion
@@ -74,34 +94,112 @@ class Prechecker:
         due = action.prechecks
         if due is None:
             return {}
-        own = self._try_of(action, due)
-        if own is None:
-            values = _values_as_delivered(version)
-            results = {p: start_in_thread(partial(try_value, p, values)) for p in due.prechecks}
-            self._tries[action.secret] = _Try(action.identity, results, self._clock())
-            return _waiting(action, due)
+        if verdict := _repeated_refusal(action, due, version.fields, read):
+            return Outcome(action, Result.REFUSED, verdict.message, verdict)
+        unchanged = _unchanged_fields(due, version, read)
+        values = _values_as_delivered(version)
+        tries = {
+            precheck: self._shared_or_new_try(action, precheck, values)
+            for precheck in due.prechecks
+            if not precheck.fields <= unchanged
+        }
+        if any(action.secret not in each.waiting for each in tries.values()):
+            for each in tries.values():
+                each.waiting.add(action.secret)
+            return _waiting(action, tries)
 
-        answers = ((precheck, _failure_of(precheck, r)) for precheck, r in own.results.items())
-        failures = {precheck: failure for precheck, failure in answers if failure}
-        former = read_kv_fields(due.in_use, read) if failures else None
-        del self._tries[action.secret]
-        if failure := _failure_that_holds(failures, due, version.fields, former or {}):
-            return _held(action, due, failure)
-        passed = _fields_of(due.prechecks) - _fields_of(failures)
-        has_same_rules = due.in_use.shape in ("", action.content.shape)  # none tests a new template
-        return {PRECHECKED: json.dumps(sorted(passed))} if passed and has_same_rules else {}
+        failures = {}
+        for precheck, each in tries.items():
+            each.waiting.remove(action.secret)
+            each.answered.add(action.secret)
+            if failure := _failure_of(precheck, each.result):
+                failures[precheck] = failure
+        if any(failure.is_refusal or not due.may_go_untested for failure in failures.values()):
+            return _held(action, due, failures)
+        passed = _passed_fields(due, tries, failures)
+        is_testable = _differs_only_in_values(due, version, passed, read)
+        return {PRECHECKED: json.dumps(sorted(passed))} if passed and is_testable else {}
 
-    def _try_of(self, action: CreateSecret, due: DuePrechecks) -> _Try | None:
-        own = self._tries.get(action.secret)
-        if own is None or self._clock() > own.began + MAX_AGE:
-            return None
-        is_same = own.identity == action.identity and own.results.keys() == set(due.prechecks)
-        return own if is_same else None
+    def _shared_or_new_try(
+        self, action: CreateSecret, precheck: Precheck, values: Mapping[str, str]
+    ) -> _Try:
+        # Two secrets may deliver one field differently, as with `decode`.
+        text = json.dumps([values.get(name) for name in sorted(precheck.fields)])
+        key = (action.identity, precheck, hmac.digest(self._key, text.encode(), "sha256"))
+        if key not in self._tries or action.secret in self._tries[key].answered:
+            result = start_in_thread(partial(try_value, precheck, values))
+            self._tries[key] = _Try(action.identity, precheck, result, self._clock())
+        return self._tries[key]
 
-    def _unanswered(self, attempt: _Try) -> list[Precheck]:
-        if self._clock() > attempt.began + MAX_SECONDS:
-            return []
-        return [precheck for precheck, result in attempt.results.items() if not result.done()]
+    def _is_running(self, attempt: _Try) -> bool:
+        return not attempt.result.done() and self._clock() <= attempt.began + MAX_SECONDS
+
+
+def _equal_fields(fields: Fields, former: Fields | None) -> set[str]:
+    return {name for name, value in (former or {}).items() if fields.get(name) == value}
+
+
+def _unchanged_fields(due: DuePrechecks, version: RenderedVersion, read: ReadVersion) -> set[str]:
+    """Return the fields that need no try, since services have worked with just these values.
+
+    A version with other settings may have read other fields. And the server may have dropped the
+    value that worked for that of the newest version.
+    """
+    if due.worked is None or due.worked.shape != version.content.shape:
+        return set()
+    worked, newest = (read_kv_fields(each, read) for each in (due.worked, due.newest))
+    return _equal_fields(version.fields, worked) & _equal_fields(version.fields, newest)
+
+
+def _passed_fields(
+    due: DuePrechecks, tried: Collection[Precheck], failed: Collection[Precheck]
+) -> set[str]:
+    """Return the fields that all their prechecks have accepted, now or in the same value before."""
+    earlier = due.worked.prechecked & due.newest.prechecked if due.worked else frozenset()
+    skipped = _fields_of(precheck for precheck in due.prechecks if precheck not in tried)
+    return _fields_of(due.prechecks) - _fields_of(failed) - (skipped - earlier)
+
+
+def _differs_only_in_values(
+    due: DuePrechecks, version: RenderedVersion, passed: Collection[str], read: ReadVersion
+) -> bool:
+    """Return False for a format that has not worked yet, or a removed field: no try tests those."""
+    worked, content = due.worked, version.content
+    if worked is None:
+        return content.field in passed  # the file is that field alone
+    if worked.shape not in ("", content.shape):
+        return False
+    had = set(worked.fields.dates if worked.fields else read_kv_fields(worked, read) or ())
+    return had.intersection(fields_used(content) or had) <= version.fields.keys()
+
+
+def _repeated_refusal(
+    action: CreateSecret, due: DuePrechecks, fields: Fields, read: ReadVersion
+) -> ContentVerdict | None:
+    """Return an earlier write's verdict for this one, if it still has a value that was refused."""
+    earlier = due.failure
+    if not (earlier and earlier.tries) or earlier.identity == action.identity:
+        return None
+    try:
+        former = read(earlier.identity)
+    except VaultRefused:
+        return None  # it is deleted, so the value counts as new
+    if former is None:
+        return None
+    repeated = {
+        position: precheck
+        for position, precheck in enumerate(due.prechecks)
+        if position in earlier.tries.refused
+        and all(fields.get(name) == former.get(name) for name in precheck.fields)
+    }
+    if not repeated:
+        return None
+    message = earlier.message
+    if tuple(repeated) != earlier.tries.refused:  # the message may be about a corrected field
+        servers = ", ".join(map(str, repeated.values()))
+        message = f"{servers} has refused the same value in version {earlier.identity.version}"
+    tries = replace(earlier.tries, refused=tuple(repeated))
+    return replace(earlier, identity=action.identity, message=message, tries=tries)
 
 
 def _values_as_delivered(version: RenderedVersion) -> dict[str, str]:
@@ -129,39 +227,31 @@ def _fields_of(prechecks: Iterable[Precheck]) -> set[str]:
     return {name for precheck in prechecks for name in precheck.fields}
 
 
-def _failure_that_holds(
-    failures: Mapping[Precheck, PrecheckFailure], due: DuePrechecks, fields: Fields, former: Fields
-) -> PrecheckFailure | None:
-    """Return the worst failure of a precheck whose fields differ from those in use."""
-    unchanged = {name for name, value in former.items() if fields.get(name) == value}
-    holding = (
-        failure
-        for precheck, failure in failures.items()
-        if (failure.is_refusal or not due.may_go_untested) and not precheck.fields <= unchanged
-    )
-    return max(holding, key=lambda failure: failure.is_refusal, default=None)
-
-
-def _waiting(action: CreateSecret, due: DuePrechecks) -> Outcome:
-    servers = ", ".join(dict.fromkeys(map(str, due.prechecks)))
+def _waiting(action: CreateSecret, prechecks: Iterable[Precheck]) -> Outcome:
+    servers = ", ".join(dict.fromkeys(map(str, prechecks)))
     message = f"version {action.identity.version} is being tried at {servers}"
     return Outcome(action, Result.MOVED, message, reason=Reason.VERIFYING)
 
 
-def _held(action: CreateSecret, due: DuePrechecks, failure: PrecheckFailure) -> Outcome:
+def _held(
+    action: CreateSecret, due: DuePrechecks, failures: Mapping[Precheck, PrecheckFailure]
+) -> Outcome:
     """Return the outcome of a failed try. A server that goes away takes no refusal back."""
-    earlier = due.failure
+    earlier = due.failure if due.failure and due.failure.identity == action.identity else None
     tries = (earlier and earlier.tries) or PrecheckTries(digest=digest_of_prechecks(due.prechecks))
-    message = failure.message
-    if earlier and tries.refused and not failure.is_refusal:
-        message = earlier.message
-    elif failure.is_refusal and not tries.refused:
-        tries = replace(tries, count=0, refused=True)
+    refused = tuple(
+        position
+        for position, precheck in enumerate(due.prechecks)
+        if precheck in failures and (failures[precheck].is_refusal or position in tries.refused)
+    )
+    worst = max(failures.values(), key=lambda failure: failure.is_refusal)
+    message = earlier.message if earlier and refused and not worst.is_refusal else worst.message
+    count = 0 if refused and not tries.refused else tries.count
     verdict = ContentVerdict(
         action.identity,
         action.content.shape,
         Reason.PRECHECK_FAILED,
         message,
-        tries=replace(tries, count=tries.count + 1),
+        tries=replace(tries, count=count + 1, refused=refused),
     )
     return Outcome(action, Result.REFUSED, message, verdict)

@@ -117,7 +117,9 @@ class ApprovalRequest:
         self, secret: DesiredSecret, versions: Sequence[SecretVersion], document: KvDocument
     ) -> Approval | ApprovalRefusal | None:
         _, current = secret.source.current(document, self.swarm.as_of)
-        is_mirrored = any(version.identity == current for version in versions)
+        held = failed_precheck(secret.name, self.swarm)
+        is_resync_held = held and held.identity == current
+        is_mirrored = not is_resync_held and any(each.identity == current for each in versions)
         if self.terms.restarts and (is_mirrored or not isinstance(current, Identity)):
             # The restart may be a rollback, away from Vault's current version.
             return approval_of_waiting_version(self.terms, versions, self.swarm)

@@ -43,6 +43,7 @@ from bridge.decide.versions.marks import (
     quarantine_lost_in_restore,
 )
 from bridge.decide.versions.operators import plan_requests_for_unconfigured_secrets
+from bridge.decide.versions.prechecks import latest_precheck_failure
 from bridge.decide.versions.prune import plan_pruning
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Annotate, Chain, NoteState
@@ -172,6 +173,8 @@ def _store_or_drop_record_of_refused_value(
         why = f"version {stored.identity.version} of {name} is accepted"
     elif stored.applies_to(target.current, target.secret):
         return ()  # it still applies
+    elif stored == latest_precheck_failure(target, context):
+        return ()  # the newer write may have the same value
     drop = {f"{REFUSED}{name}": stored.write()}
     return each_action_in_own_chain(NoteState(name, {}, drop, Reason.SUPERSEDED, why))
 

@@ -138,9 +138,11 @@ def can_drop_approval(
         if rollback is None or approval.created != NEXT_GENERATION:
             return False
         return parse_seconds(rollback.at) >= parse_seconds(approval.at)
-    return not approval.covers(newest.identity) or _is_approval_unneeded(
-        approval, newest, versions, swarm
-    )
+    if not approval.covers(newest.identity):
+        return True
+    if approval.untested and newest.secret in swarm.verdicts:
+        return False  # `resync` has yet to mirror it again
+    return _is_approval_unneeded(approval, newest, versions, swarm)
 
 
 def is_newer_than_mirrored(number: int, created: str, versions: Sequence[SecretVersion]) -> bool:
@@ -207,7 +209,7 @@ def is_damage_approved(
     A value that is already mirrored counts as approved, also after a failed precheck.
     """
     if verdict.tries:
-        return any(version.identity == verdict.identity for version in versions)
+        return any((v.identity, v.shape) == (verdict.identity, verdict.shape) for v in versions)
     is_damage = verdict.reason == Reason.CONTENT_DAMAGED
     return is_damage and _is_mirrored_or_approved(name, verdict.identity, versions, swarm)
 

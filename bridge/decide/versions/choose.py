@@ -10,7 +10,7 @@ that creates `db_v3`, or a *hold* that says why it cannot. Updating the services
    secret.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
@@ -96,6 +96,7 @@ def choose_versions(
     chosen = tuple(_with_creation_delayed_after_failure(target, context) for target in due)
     missing = hold_if_many_secrets_missing(chosen)
     holds = [target.hold for target in chosen if target.hold]
+    holds += _waits_for_further_tries(due, context)
     held = {target.secret.name for target in chosen if target.hold and not target.create}
     # Files without their version are removed, but none while their secret is held (I9).
     orphans = orphaned_file_removals(context.instance, context.swarm)
@@ -251,8 +252,16 @@ def _with_creation_delayed_after_failure(target: SecretTarget, context: Context)
     if backoff is None:
         return target
     if target.hold and backoff.reason == Reason.VERIFYING:  # a further try of a failed precheck
-        return replace(target, create=None, hold=replace(target.hold, until=backoff.until))
+        return replace(target, create=None)
     return replace(target, create=None, hold=hold_for_backoff(target.secret.name, "", backoff))
+
+
+def _waits_for_further_tries(targets: Iterable[SecretTarget], context: Context) -> Iterator[Hold]:
+    """Yield a wait beside the hold of each value that is being tried again, so `sync` goes on."""
+    for target in targets:
+        backoff = backoff_of(target.create, context) if target.create and target.hold else None
+        if backoff and backoff.reason == Reason.VERIFYING:
+            yield hold_for_backoff(target.secret.name, "", backoff)
 
 
 def _version_creation_actions(

@@ -4,7 +4,7 @@ Say that `pg` and `api` both have `db_v1`. PostgreSQL reads its password only wh
 data, so after a rotation it would still accept only the value of `db_v1`, and `api` could not log
 in. So `db_v2` reaches no service and no alias until an operator has set the new password in the
 database, and has run `approve db`. The same goes for other secrets that read that field in Vault.
-Once a precheck has logged in with the new value, only the database itself waits for the approval.
+Once a precheck has logged in to `pg` with the new value, only `pg` itself waits for the approval.
 
 The label ``databases`` on `db_v1` remembers that `pg` was set up with it, so the hold outlasts
 `docker stack rm`. The label moves on to a version that is approved, or that changes none of the
@@ -17,6 +17,7 @@ from dataclasses import dataclass
 
 from bridge.decide.versions.approvals import is_restart_approved, version_to_approve
 from bridge.model.configuration.desired import ANY_FIELD, Desired, DesiredSecret
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.content.public_keys import NO_KEYS, Loadable
 from bridge.model.cycle.actions import Annotate
 from bridge.model.reasons import Reason
@@ -40,6 +41,7 @@ class DatabaseValue:
         version: None if it has none of the bridge's versions yet.
         versions: All versions of the secret, newest first.
         approved: The version that an operator has approved, if any.
+        login_fields: By the name of a secret, the fields that its prechecks try at this database.
     """
 
     service: str
@@ -49,6 +51,7 @@ class DatabaseValue:
     version: SecretVersion | None
     versions: Sequence[SecretVersion]
     approved: SecretVersion | None
+    login_fields: Mapping[str, frozenset[str]]
 
     @property
     def is_outdated(self) -> bool:
@@ -151,7 +154,29 @@ def _database_values_of(
                 version=labelled.get(name, version),
                 versions=versions,
                 approved=version_to_approve(versions) if is_approved else None,
+                login_fields={
+                    each.name: _fields_tried_at(name, each.prechecks, swarm)
+                    for each in desired.secrets
+                    if each.prechecks and each.source == secret.source
+                },
             )
+
+
+def _fields_tried_at(
+    database: str, prechecks: Iterable[Precheck], swarm: SwarmView
+) -> frozenset[str]:
+    """Return the fields of the SQL prechecks whose host can mean no other service than this one.
+
+    `db` and `tasks.db` mean the service `db` of any stack. An address, an alias or a proxy may lead
+    to any database.
+    """
+    fields: set[str] = set()
+    for precheck in prechecks:
+        host = precheck.host.removeprefix("tasks.")
+        meant = [name for name in swarm.service_names if name == host or name.endswith(f"_{host}")]
+        if precheck.engine in (Engine.POSTGRESQL, Engine.MYSQL) and meant == [database]:
+            fields |= precheck.fields
+    return frozenset(fields)
 
 
 def _uses_of_secret(
@@ -195,7 +220,9 @@ def databases_in_the_way(
             changed = _changed_fields(before, after, files, versions)
             is_newer = before is None or before.order < after.order  # else its precheck is stale
             if is_newer and not (is_deploy and database.secret == after.secret):
-                changed -= after.prechecked
+                changed -= after.prechecked.intersection(
+                    database.login_fields.get(after.secret, ())
+                )
             if changed and (changed & unaccepted or ANY_FIELD in changed | unaccepted):
                 yield database
 

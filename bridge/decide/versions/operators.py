@@ -358,7 +358,8 @@ def _check_resync_request(
         )
     if target.hold:
         is_transient = target.hold.waits or target.hold.reason in _TRANSIENT
-        return None if is_transient else target.hold.message
+        is_tried_again = target.hold.reason == Reason.PRECHECK_FAILED
+        return None if is_transient or is_tried_again else target.hold.message
     if target.not_remade:
         return target.not_remade.message
     if target.create or target.lost_in_restore:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bridge.decide.context import Context
+from bridge.decide.versions.approvals import is_damage_approved
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Write
 from bridge.model.cycle.actions import CreateSecret, DuePrechecks, NoteState
@@ -35,19 +36,22 @@ def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
     secret, create, versions = target.secret, target.create, target.all_versions
     if not (secret.prechecks and versions and isinstance(create, CreateSecret)):
         return target
-    if any(version.identity == create.identity for version in versions):
+    if any((v.identity, v.shape) == (create.identity, secret.content.shape) for v in versions):
         return target  # it is only recreated
-    failure = _latest_failure(target, context)
+    failure = latest_precheck_failure(target, context)
+    own_failure = failure if failure and failure.identity == create.identity else None
+    worked = (v for v in versions if v.counts_as_working and not v.is_quarantined_for_all)
     due = DuePrechecks(
         prechecks=secret.prechecks,
-        in_use=next((version for version in versions if not version.quarantined), versions[-1]),
+        newest=versions[0],
+        worked=next(worked, None),
         failure=failure,
-        may_go_untested=_may_go_untested(target, failure, context),
+        may_go_untested=_may_go_untested(target, own_failure, context),
     )
     target = replace(target, create=replace(create, prechecks=due))
-    if failure is None or due.may_go_untested:
+    if own_failure is None or due.may_go_untested:
         return target
-    return _with_hold_for_failure(target, failure, context.now)
+    return _with_hold_for_failure(target, own_failure, context.now)
 
 
 def _may_go_untested(
@@ -58,7 +62,7 @@ def _may_go_untested(
     approval = context.swarm.approvals.get(target.secret.name)
     if approval and approval.untested and target.current and approval.covers(target.current):
         return True
-    return _has_service_down(target, context)
+    return _are_all_services_down(target, context)
 
 
 def _with_hold_for_failure(
@@ -80,30 +84,41 @@ def _with_hold_for_failure(
     return replace(target, create=None, hold=replace(hold, until=tries.next_at))
 
 
-def _latest_failure(target: SecretTarget, context: Context) -> ContentVerdict | None:
-    name = target.secret.name
-    verdicts = (context.memory.verdicts.get(name), context.swarm.verdicts.get(name))
+def latest_precheck_failure(target: SecretTarget, context: Context) -> ContentVerdict | None:
+    """Return the failure of Vault's current version, or else the refusal of an earlier write.
+
+    The current version may repeat the refused value. A refusal ends once that write or a later one
+    is mirrored.
+    """
+    secret = target.secret
+    mirrored = [v.identity.order for v in target.all_versions if v.shape == secret.content.shape]
+    verdicts = (context.memory.verdicts.get(secret.name), context.swarm.verdicts.get(secret.name))
     failures = (
-        v for v in verdicts if v and v.tries and v.applies_to(target.current, target.secret)
+        verdict
+        for verdict in verdicts
+        if verdict and verdict.tries and verdict.applies_to(verdict.identity, secret)
+        if verdict.identity == target.current
+        or (verdict.tries.refused and all(order < verdict.identity.order for order in mirrored))
     )
-    return max(failures, key=lambda verdict: verdict.tried_at, default=None)
+    return max(failures, key=lambda v: (v.identity == target.current, v.tried_at), default=None)
 
 
-def _has_service_down(target: SecretTarget, context: Context) -> bool:
-    """Return whether a service of the secret keeps failing, and may need just this value."""
-    by_secret = context.swarm.services_by_secret
-    services = (s for version in target.all_versions for s in by_secret.get(version.id, ()))
-    healths = (context.health_of(service) for service in services if not service.is_job)
-    return any(health.is_down and health.needs_repair for health in healths)
+def _are_all_services_down(target: SecretTarget, context: Context) -> bool:
+    """Return whether the secret's services all keep failing, so that no value can harm one."""
+    swarm = context.swarm
+    services = [s for v in target.all_versions for s in swarm.services_by_secret.get(v.id, ())]
+    services += filter(None, (swarm.service_by_name.get(m.service) for m in target.secret.services))
+    healths = [context.health_of(service) for service in services if not service.is_job]
+    return bool(healths) and all(health.is_down and health.needs_repair for health in healths)
 
 
 def plan_precheck_retry(target: SecretTarget, context: Context) -> Iterator[NoteState]:
     """Yield the write with which `retry` lets the tries of a held value begin anew."""
-    failure, name = _latest_failure(target, context), target.secret.name
+    failure, name = latest_precheck_failure(target, context), target.secret.name
     if (
         failure
         and failure.tries
-        and not any(v.identity == failure.identity for v in target.versions)
+        and not is_damage_approved(failure, name, target.versions, context.swarm)
     ):
         # The time only has to outrank that of the latest try, whichever bridge's clock gave it.
         tries = replace(failure.tries, count=0, at=max(context.now, failure.tried_at + 1))

@@ -74,13 +74,16 @@ class DuePrechecks:
     """The prechecks that a KV version must pass before it is mirrored.
 
     Attributes:
-        in_use: The version that it replaces. A precheck of unchanged fields holds nothing.
-        failure: The verdict of the latest try; None before the first.
+        newest: The newest mirrored version.
+        worked: The newest version that has worked, if any.
+        failure: The verdict of the latest try, or the refusal of an earlier write that was never
+            mirrored; None if there is neither.
         may_go_untested: Whether it is mirrored even if a server cannot be asked.
     """
 
     prechecks: tuple[Precheck, ...]
-    in_use: SecretVersion = field(repr=False, compare=False)
+    newest: SecretVersion = field(repr=False, compare=False)
+    worked: SecretVersion | None = field(repr=False, compare=False)
     failure: ContentVerdict | None = None
     may_go_untested: bool = False
 

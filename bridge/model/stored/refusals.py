@@ -29,13 +29,14 @@ class PrecheckTries:
     Attributes:
         digest: Identifies the settings of the prechecks. If they change, the tries begin anew.
         count: The failed tries, from the first refusal if there was one; 0 after a `retry`.
-        refused: Whether a server has refused the value, which only a passed try takes back.
+        refused: The positions of the prechecks that have refused the value. Only a passed try
+            takes that back.
         at: The time of the latest try, seconds since the epoch.
     """
 
     digest: str
     count: int = 0
-    refused: bool = False
+    refused: tuple[int, ...] = ()
     at: float = 0.0
 
     @property
@@ -113,7 +114,7 @@ class ContentVerdict:
         tries = raw.get("tries") and PrecheckTries(
             digest=str(raw["tries"]["digest"]),
             count=max(0, int(raw["tries"]["count"])),
-            refused=bool(raw["tries"]["refused"]),
+            refused=tuple(map(int, raw["tries"]["refused"])),
             at=float(raw["tries"]["at"]),
         )
         reason = Reason(raw["reason"])

@@ -60,6 +60,19 @@ class Checked(Operated):
     def settle(self):
         self.seconds_pass(30, rest=6)
 
+    def reconfigure(self, prechecks=(PRECHECK,), **content):
+        secret = self.desired.secrets[0]
+        content = replace(secret.content, **content)
+        self.configure(secrets=(replace(secret, content=content, prechecks=prechecks),))
+        self.restart()
+
+    def read_another_field(self, name):
+        self.reconfigure((replace(PRECHECK, password_field=name),), field=name)
+
+    @property
+    def is_tested(self):
+        return current_outcome(self.condition("pw")).tested
+
     @property
     def held(self):
         condition = self.condition("pw")
@@ -194,30 +207,242 @@ def test_only_a_value_that_has_passed_needs_no_assumed_health_check(server, fiel
     assert (bench.condition("pw").state == State.SYNCED) == is_good
 
 
-def test_a_database_holds_only_itself_once_it_accepts_the_value(server):
-    def make_database(spec):
+def test_one_service_that_is_down_sends_no_untested_value_to_the_others(server):
+    bench = Checked(entry("key"), key={"key": POISON})
+    references = secrets_of(bench.swarm.service(bench.api)["Spec"]["TaskTemplate"])
+    bench.swarm.deploy(
+        "web", 1, "pause", secrets=[r for r in references if r["File"]["Name"] == "pw"]
+    )
+    bench.seconds_pass(60)
+    server.is_away = True
+    bench.rotate("db", pw="typo")
+    assert bench.values == ["p1", POISON, "p1"]
+    assert [version.identity.version for version in bench.look().versions] == [1, 1]
+
+
+def test_a_value_is_compared_with_the_version_that_worked(server):
+    bench = Checked()
+    bench.reconfigure(prechecks=())
+    bench.run("pause")
+    bench.rotate("db", pw="typo")
+    bench.reconfigure()
+    bench.rotate("db", user="u2")
+    assert [version.identity.version for version in bench.look().versions].count(3) == 0
+    assert set(server.tries) == {"typo"}
+
+
+def test_a_return_to_the_value_that_worked_is_tried(server):
+    bench = Checked()
+    bench.run("pause")
+    bench.rotate("db", pw="p2")
+    bench.rotate("db", pw="p1")
+    assert server.tries == ["p2", "p1"]
+
+
+def test_a_field_that_no_version_has_read_is_not_unchanged(server):
+    bench = Checked()
+    bench.rotate("db", pw2="typo")
+    bench.read_another_field("pw2")
+    bench.rotate("db", user="u2")
+    assert (bench.held, bench.values) == (True, ["p1"])
+
+
+def test_resync_is_held_like_a_write(server):
+    bench = Checked()
+    bench.rotate("db", pw2="typo")
+    bench.read_another_field("pw2")
+    bench.run("resync pw")
+    for _ in range(3):
+        bench.seconds_pass(150)
+        bench.restart()
+    bench.settle()
+    assert (bench.held, bench.values, server.tries) == (True, ["p1"], ["typo"] * 4)
+    server.accepts_all = True
+    bench.run("retry pw")
+    bench.settle()
+    assert (bench.values, bench.look().verdicts) == (["typo"], {})
+
+
+def test_a_held_resync_delays_no_rollback(server):
+    bench = Checked()
+    bench.rotate("db", pw="p2", pw2="typo")
+    bench.read_another_field("pw2")
+    bench.run("resync pw")
+    bench.settle()
+    bench.run("rollback pw")
+    bench.settle()
+    assert bench.values == ["p1"]
+
+
+def test_approve_lets_a_resync_go_untested(server):
+    bench = Checked()
+    bench.rotate("db", pw2="p2")
+    bench.read_another_field("pw2")
+    server.is_away = True
+    bench.run("resync pw")
+    bench.settle()
+    assert bench.held
+    bench.run("approve pw")
+    bench.settle()
+    assert bench.values == ["p2"]
+
+
+@pytest.mark.parametrize("value", ["p1", "p2"])
+def test_no_precheck_tests_the_removal_of_a_field(server, value):
+    bench = Checked(content={"format": Format.JSON})
+    bench.tick()
+    bench.vault.put("db", {"pw": value})
+    bench.settle()
+    bench.run("approve pw")
+    bench.settle()
+    assert ("user" in bench.values[0], bench.is_tested) == (False, False)
+    bench.rotate("db", pw=value)
+    assert not bench.is_tested
+
+
+def test_a_field_that_the_secret_does_not_read_may_be_removed(server):
+    bench = Checked()
+    bench.tick()
+    bench.vault.put("db", {"pw": "p2"})
+    bench.settle()
+    assert (bench.values, bench.is_tested) == (["p2"], True)
+
+
+def test_a_format_that_has_not_worked_is_untested_in_later_versions_too(server):
+    bench = Checked(content={"format": Format.JSON})
+    bench.run("pause")
+    bench.reconfigure(format=Format.DOTENV)
+    bench.rotate("db", pw="p2")
+    bench.rotate("db", pw="p3")
+    bench.run("resume")
+    bench.settle()
+    assert ("p3" in bench.values[0], bench.is_tested) == (True, False)
+
+
+def test_an_unchanged_field_is_not_tried_and_stays_tested(server):
+    bench = Checked()
+    bench.rotate("db", pw="p2")
+    bench.rotate("db", user="u2")
+    assert (server.tries, bench.is_tested) == (["p2"], True)
+
+
+def test_a_server_that_is_away_causes_no_tries_of_an_unchanged_field(server, monkeypatch):
+    def try_value(precheck, fields):
+        away = PrecheckFailure("it cannot be reached", is_refusal=False)
+        return server.try_value(precheck, fields) if precheck == PRECHECK else away
+
+    monkeypatch.setattr(prechecks, "try_value", try_value)
+    bench = Checked(first="typo", content={"format": Format.JSON})
+    bench.reconfigure((PRECHECK, replace(PRECHECK, host="away", password_field="user")))
+    bench.rotate("db", user="u2")
+    assert (bench.held, server.tries) == (True, [])
+
+
+def test_secrets_that_read_one_field_share_their_tries(server):
+    twin = replace(entry("pw2", "db", format=Format.RAW, field="pw"), prechecks=(PRECHECK,))
+    bench = Checked(twin)
+    bench.rotate("db", pw="typo")
+    bench.seconds_pass(400)
+    assert (len(server.tries), bench.values) == (4, ["p1", "p1"])
+
+
+def test_a_write_that_corrects_one_of_two_refused_fields_stays_refused(server):
+    bench = Checked(content={"format": Format.JSON})
+    bench.reconfigure((PRECHECK, replace(PRECHECK, host="api", password_field="user")))
+    bench.rotate("db", pw="typo", user="typo")
+    server.is_away = True
+    bench.rotate("db", pw="p2")
+    assert "//api:6379/ has refused the same value" in bench.run("approve pw", code=3)
+
+
+def test_a_write_to_another_field_adds_no_tries(server):
+    bench = Checked()
+    bench.rotate("db", pw="typo")
+    bench.rotate("db", user="u2")
+    bench.seconds_pass(450)
+    assert (len(server.tries), bench.held) == (4, True)
+
+
+def test_a_refusal_outlasts_a_write_to_another_field_and_restarts(server):
+    bench = Checked()
+    bench.rotate("db", pw="typo")
+    server.is_away = True
+    bench.patch("db", user="u2")
+    for _ in range(3):
+        bench.restart()
+        bench.tick()
+        bench.cycle()
+    bench.settle()
+    assert "write a corrected value" in bench.run("approve pw", code=3)
+    bench.rotate("db", pw="p2")
+    bench.run("approve pw")
+    bench.settle()
+    assert (bench.specs, bench.look().verdicts) == ([["p1"], ["p2"]], {})
+
+
+def test_sync_does_not_finish_during_a_further_try(server):
+    bench = Checked()
+    bench.rotate("db", pw="typo")
+    server.hangs = True
+    bench.clock.now += 500
+    bench.restart()
+    for _ in range(3):
+        bench.cycle()
+        assert (bench.plan.finished, bench.held) == (False, True)
+    bench.seconds_pass(40)
+    assert (bench.plan.finished, bench.held) == (True, True)
+
+
+class WithDatabase(Stack):
+    """The first service is a database, and the password is being rotated to ``p2``."""
+
+    def __init__(self, *, engine=Engine.POSTGRESQL, host=NAMES[0], other=""):
+        super().__init__()
+        self.swarm.edit(self.ids[NAMES[0]], self._make_database)
+        if other:
+            self.swarm.edit(self.swarm.deploy(other, 1, "pause"), self._make_database)
+        (secret,) = self.desired.secrets
+        field = secret.content.field
+        precheck = replace(PRECHECK, engine=engine, host=host, password_field=field)
+        self.desired = replace(self.desired, secrets=(replace(secret, prechecks=(precheck,)),))
+        self.restart()
+        self.seconds_pass(60)
+        self.old_password = self.passwords[0]
+        self.vault.put(secret.source.path, {field: "p2"})
+        self.seconds_pass(120)
+
+    @staticmethod
+    def _make_database(spec):
         mount = {"Type": "bind", "Source": "/srv/db", "Target": "/var/lib/postgresql/data"}
         spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = [mount]
         spec["UpdateConfig"]["Order"] = "stop-first"
 
-    def values():
-        specs = (stack.swarm.service(stack.ids[name])["Spec"]["TaskTemplate"] for name in NAMES)
-        return [stack.swarm.value(secrets_of(spec)[0]["SecretID"]) for spec in specs]
+    @property
+    def passwords(self):
+        specs = (self.swarm.service(self.ids[name])["Spec"]["TaskTemplate"] for name in NAMES)
+        return [self.swarm.value(secrets_of(spec)[0]["SecretID"]) for spec in specs]
 
-    stack = Stack()
-    stack.swarm.edit(stack.ids[NAMES[0]], make_database)
-    (secret,) = stack.desired.secrets
-    precheck = replace(PRECHECK, password_field=secret.content.field)
-    stack.desired = replace(stack.desired, secrets=(replace(secret, prechecks=(precheck,)),))
-    stack.restart()
-    stack.seconds_pass(60)
-    former = values()[0]
-    stack.vault.put(secret.source.path, {secret.content.field: "p2"})
-    stack.seconds_pass(120)
-    database, *clients = values()
-    assert (database, set(clients)) == (former, {"p2"})
+
+def test_a_database_holds_only_itself_once_it_accepts_the_value(server):
+    stack = WithDatabase()
+    database, *clients = stack.passwords
+    assert (database, set(clients)) == (stack.old_password, {"p2"})
     rendered = current_names(stack.desired, stack.look()).current["db"].docker_name
-    assert stack.swarm.value(stack.id_of(rendered)) == former
+    assert stack.swarm.value(stack.id_of(rendered)) == stack.old_password
     Operator(stack.swarm, stack.desired, clock=stack.clock).approve("db", "")
     stack.seconds_pass(60)
-    assert set(values()) == {"p2"}
+    assert set(stack.passwords) == {"p2"}
+
+
+@pytest.mark.parametrize(
+    ("settings", "is_held"),
+    [
+        pytest.param({"engine": Engine.REDIS}, True, id="redis"),
+        pytest.param({"other": f"crm_{NAMES[0]}"}, True, id="either"),
+        pytest.param({"other": "crm_pg", "host": "pg"}, True, id="other"),
+        pytest.param({"other": "crm_pg", "host": f"tasks.{NAMES[0]}"}, False, id="named"),
+    ],
+)
+def test_only_a_login_at_that_database_frees_its_clients(server, settings, is_held):
+    stack = WithDatabase(**settings)
+    assert set(stack.passwords[1:]) == {stack.old_password if is_held else "p2"}
