@@ -168,7 +168,7 @@ def _markdown_lines(report: AuditReport) -> Iterator[str]:
     yield _heading("What this does not show")
     yield (
         "That a value was changed where it is used: an application may go on with what it has read."
-        " That a former KV value was revoked: its `both valid` ends when the last service left it."
+        " That a former KV value was revoked: its `overlap` ends when the last service left it."
         " Who read a value in Vault: Vault's own audit log has that. Names of operators are those"
         " of their accounts on the machine where they ran the command, or names they declared."
         " Renewals of leases are in the log, and not here."
@@ -381,7 +381,7 @@ def _secret_section(
 
 
 _TABLE_HEAD = """
-| rotation | asked by | created in Vault | good everywhere | age of the one before | both valid \
+| rotation | asked by | created in Vault | good everywhere | age of the one before | overlap \
 | outcome |
 | --- | --- | --- | --- | --- | --- | --- |"""
 

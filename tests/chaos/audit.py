@@ -33,7 +33,7 @@ _ROW = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One version in the report, with its periods of "both valid"; an open one ends at infinity."""
+    """One version in the report, with its periods of overlap; an open one ends at infinity."""
 
     secret: str
     version: int
