@@ -195,7 +195,7 @@ _FIELDS = tuple(field.name for field in fields(SecretRow) if field.name != "runn
 COLUMNS = ("instance", *_FIELDS)
 """The columns of CSV, and the keys of a secret in JSON."""
 
-_TITLES = ("INSTANCE", "SECRET", "SOURCE", "VERSION", "AGE", "STATE", "REPLACE BY", "NEXT STEP")
+_TITLES = ("INSTANCE", "SECRET", "SOURCE", "VERSION", "AGE", "STATE", "EXPIRES", "NEXT STEP")
 
 
 def json_of(listings: Sequence[InstanceListing]) -> dict[str, Any]:
@@ -257,7 +257,7 @@ def print_listings(listings: Sequence[InstanceListing], console: Console, now: f
         for row in rows_of(listing):
             table.add_row(*_table_cells(listing, row, now))
     # With one instance its name says nothing. The whole step is below the table.
-    spare = ("SOURCE", *(() if listings[1:] else ("INSTANCE",)), "AGE", "NEXT STEP", "REPLACE BY")
+    spare = ("SOURCE", *(() if listings[1:] else ("INSTANCE",)), "AGE", "NEXT STEP", "EXPIRES")
     print_table(table, console, spare=spare)
     lines = [line for listing in listings for line in _problem_lines(listing)]
     for line in ["", *lines] if lines else ():
