@@ -52,8 +52,8 @@ class _Try:
     precheck: Precheck
     result: Future[PrecheckFailure | None]
     began: float
-    waiting: set[str] = field(default_factory=set)
-    answered: set[str] = field(default_factory=set)
+    waiting: set[str] = field(default_factory=set, kw_only=True)
+    answered: set[str] = field(default_factory=set, kw_only=True)
 
 
 class Prechecker:
