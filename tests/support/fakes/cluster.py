@@ -298,7 +298,7 @@ class Cluster:
             for owner in (ref["File"]["UID"], ref["File"]["GID"]):
                 if not owner.isdigit():
                     return _OWNER.format(owner)
-            if DUD in self._store.data[ref["SecretID"]].decode():
+            if self._store.data[ref["SecretID"]].decode() == DUD:
                 self._started(task)
                 return EXIT
         return ""
