@@ -6,10 +6,12 @@ import re
 import pytest
 from rich.console import Console
 
+from bridge.model.content.public_keys import FileKeys, write_keys
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import Reason, State
 from bridge.model.reporting.vitals import HeartbeatRecord
 from bridge.model.text.times import parse_seconds, timestamp
+from bridge.model.versions.labels import KEYS
 from bridge.report.http.answers import BridgeState
 from bridge.report.metrics.states import state_metrics
 from bridge.report.next_step import next_step
@@ -17,9 +19,19 @@ from bridge.report.page import page_of, read_query
 from bridge.report.page.render import render_page
 from bridge.report.status.table import print_status
 from tests.model.harness.proxy import Proxy, pair
-from tests.support.builders import plan_of
+from tests.support.builders import (
+    created,
+    desired_of,
+    document,
+    plan_of,
+    secret_of,
+    service_of,
+    wanted,
+    world_of,
+)
 from tests.support.pem import ISSUER, NEW, OLD, ROOT, make_pair
 from tests.support.status_documents import build_status_documents
+from tests.unit.decide.rollout.rollout_scenes import GOOD
 
 DAY = 86400.0
 YEARLY = make_pair("www.example.net", ISSUER, days=365)
@@ -45,11 +57,33 @@ def test_it_is_overdue_thirty_days_before_its_end_without_max_age():
     assert proxy.condition("key").overdue_at is None
 
 
+def condition_with_ends(*ends, now):
+    """Return the condition while a service runs each version, whose certificate ends then."""
+    versions = [
+        secret_of(n, labels={**GOOD, KEYS: write_keys({"": FileKeys(expires=end)})})
+        for n, end in enumerate(ends, start=1)
+    ]
+    services = [service_of(f"api{n}", f"db_v{n}") for n in range(1, len(ends) + 1)]
+    world = world_of(document(len(ends)), versions, services)
+    return plan_of(desired_of(secrets=[wanted("db", "api1")]), world, now=now).conditions[0]
+
+
 def test_a_job_that_renews_after_two_thirds_raises_no_alarm():
-    proxy, end = Proxy(**pair(OLD)), end_of(OLD)
-    written = proxy.condition("crt").created
-    assert not condition_at(proxy, written + (end - written) * 0.7).overdue
-    assert condition_at(proxy, written + (end - written) * 0.8).overdue
+    written = parse_seconds(created(1))
+    end = written + 100 * DAY
+    assert not condition_with_ends(end, now=written + (end - written) * 0.7).overdue
+    assert condition_with_ends(end, now=written + (end - written) * 0.8).overdue
+
+
+def test_a_newer_certificate_in_use_may_end_first():
+    now = parse_seconds(created(2))
+    condition = condition_with_ends(now + 300 * DAY, now + 200 * DAY, now=now)
+    assert condition.certificate_expires == now + 200 * DAY
+
+
+def test_one_that_was_mirrored_after_its_end_raises_no_alarm():
+    written = parse_seconds(created(1))
+    assert condition_with_ends(written - 900 * DAY, now=written + DAY).overdue_at is None
 
 
 def test_the_certificate_that_the_tasks_have_counts():
