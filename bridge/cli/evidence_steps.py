@@ -342,8 +342,7 @@ def _open_signature_verifier(
     elif (
         configuration and not offline and (audit := configuration.settings.audit) and audit.transit
     ):
-        with closing(Vault(configuration.settings.vault)) as vault:
-            vault.outlasts_rate_limits = True
+        with closing(Vault.for_command(configuration.settings.vault)) as vault:
             yield (
                 _verifier_from_vault_transit(vault, audit.transit),
                 f"Vault at {configuration.settings.vault.address}",

@@ -15,7 +15,7 @@ the last read of the swarm.
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from math import inf
@@ -318,16 +318,13 @@ class SwarmOutageMonitor:
                 self._state = None
                 self._log_outage()
                 continue
-            session = vault.for_thread(stop)
             try:
-                with suppress(Cancelled):
+                with closing(vault.for_thread(stop)) as session, suppress(Cancelled):
                     self._renew_until_swarm_answers(last_read, since, session, stop)
             except Exception as error:  # noqa: BLE001 - leases must survive any error
                 if not has_crashed:
                     self._log.error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
                 has_crashed = True
-            finally:
-                session.disconnect()
 
     def _renew_until_swarm_answers(
         self, last_read: LastRead, since: float, vault: Vault, stop: Cancellation

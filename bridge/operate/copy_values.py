@@ -41,13 +41,12 @@ from bridge.model.versions.source import Source
 from bridge.operate.adopt import CannotAdopt
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.servers.vault.answers import HttpError
+from bridge.servers.vault.answers import HttpError, data_of
 from bridge.servers.vault.documents import (
     CheckAndSetFailed,
     KvDocumentStore,
     mount_and_engine_type_of,
 )
-from bridge.servers.vault.session import data_of
 from bridge.setup.credential_variables import Variable, variables_in_spec
 from bridge.sources.kv.metadata import parse_kv_metadata, warning_if_deletion_is_scheduled
 

@@ -51,7 +51,7 @@ def open_vault_with_user_token(environ: Mapping[str, str]) -> Iterator[Vault]:
         )
     except _NoToken as error:
         # Any address may be that of an agent or a proxy with `use_auto_auth_token`.
-        vault, no_token = Vault.without_token(settings), error
+        vault, no_token = Vault.with_token(settings, ""), error
     vault.is_urgent = True  # its first few requests need not be spaced
     try:
         yield vault

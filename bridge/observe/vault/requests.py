@@ -119,7 +119,7 @@ class RequestPathWatcher:
                 self._changed.notify_all()
             if is_news:
                 wake()
-        vault.disconnect()
+        vault.close()
 
     def _wait_until_read_is_due(self, finished: threading.Event) -> float | None:
         """Wait until a read is due, and return the time; None once ``finished`` is set."""

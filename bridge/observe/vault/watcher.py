@@ -380,7 +380,7 @@ class VaultWatcher:
             except Exception as error:  # noqa: BLE001 - polling must survive any error
                 logger().error(Event.VAULT_WATCH_FAILED, error=describe_traceback(error))
                 finished.wait(FIRST_READ_WAKEUP_GAP)
-        vault.disconnect()
+        vault.close()
 
     def _wait_for_next_due_unit(self, finished: threading.Event, delay: float) -> ReadUnit | None:
         """Wait for the next unit that is due; return None once ``finished`` is set.
@@ -442,7 +442,7 @@ class VaultWatcher:
             else:
                 pause = max(trigger.PERIOD, self._throttle.min_poll_gap(self._clock.boot()))
                 reported = ""
-        vault.disconnect()
+        vault.close()
 
     def _schedule_triggered_reads(self, writes: trigger.WritesToTriggerPath) -> None:
         """Schedule the reads that the trigger requests at once, the named paths first."""

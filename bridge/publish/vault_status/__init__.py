@@ -97,7 +97,7 @@ class _StatusWriterThread(threading.Thread):
         while self._try_pending_writes() and boot_clock() < self._deadline:
             pass
         self._writer.withdraw_heartbeat("Stopped", "the bridge has exited")
-        self._vault.disconnect()
+        self._vault.close()
 
     def _try_pending_writes(self) -> bool:
         try:

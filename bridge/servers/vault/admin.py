@@ -7,7 +7,6 @@ import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any
 from urllib.parse import quote
 
 import requests
@@ -18,7 +17,7 @@ from bridge.model.configuration.settings import VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.runtime.clock import boot_clock
-from bridge.servers.vault.answers import HttpError, Json
+from bridge.servers.vault.answers import HttpError, Json, data_or_empty
 from bridge.servers.vault.documents import find_mount
 from bridge.servers.vault.http import Http, RateLimit
 
@@ -66,8 +65,7 @@ class VaultAdminClient:
                 return self._read_or_none(path)
             except VaultRefused:
                 raise refused_list from None
-        method: Json | None = methods.get(f"{path.removeprefix(f'{_AUTH_METHODS}/')}/")
-        return method
+        return methods.get(f"{path.removeprefix(f'{_AUTH_METHODS}/')}/")
 
     def mount_of(self, path: str) -> tuple[str, str]:
         """Return the mount that serves a path, and its engine type; empty if Vault hides it."""
@@ -76,24 +74,22 @@ class VaultAdminClient:
 
     def _read_or_none(self, path: str) -> Json | None:
         try:
-            answer = self._http.get(quote(path), self._token)
+            return data_or_empty(self._http.get(quote(path), self._token))
         except HttpError as error:
             if error.not_found and "namespace not found" not in error.text:
                 return None
             if path.startswith("sys/auth/") and error.status == requests.codes.bad_request:
                 return None  # Vault's answer for an auth method that is not enabled
             raise _admin_request_error(error, path, "read") from None
-        data = answer.get("data") if isinstance(answer, dict) else None
-        return data if isinstance(data, dict) else {}
 
     def write(self, path: str, fields: Mapping[str, str]) -> Json:
         """Write fields to an API path and return the answer's ``data``."""
         try:
-            answer = self._http.post(quote(path), self._token, dict(fields), write=True)
+            return data_or_empty(
+                self._http.post(quote(path), self._token, dict(fields), write=True)
+            )
         except HttpError as error:
             raise _admin_request_error(error, path, "update") from None
-        data: Any = answer.get("data") if isinstance(answer, dict) else None
-        return data if isinstance(data, dict) else {}
 
     def role_id(self, role: str) -> str:
         """Return the id of the AppRole at a path; empty if there is no such role."""
@@ -111,8 +107,7 @@ class VaultAdminClient:
 
     def destroy_secret_id(self, role: str, secret_id: SecretId) -> None:
         """Destroy an unused secret id."""
-        api_path = f"{role}/secret-id-accessor/destroy"
-        self.write(api_path, {"secret_id_accessor": secret_id.accessor})
+        self.write(f"{role}/secret-id-accessor/destroy", {"secret_id_accessor": secret_id.accessor})
 
 
 def _admin_request_error(error: HttpError, path: str, capability: str) -> VaultRefused:

@@ -58,6 +58,7 @@ class HttpError(Exception):
         api_path: The API path.
         errors: Vault's own messages, not masked.
         forbidden: Whether it was denied, because of a dead token or of a missing policy.
+        is_empty_path: Whether Vault serves the path, and has nothing there.
         text: Status and messages on one line, safe to print.
         database_is_away: Whether the messages indicate a temporary database outage.
         body: The parsed body; None if the answer does not come from Vault.
@@ -85,6 +86,7 @@ class HttpError(Exception):
         # Judge the unmasked lines: masking may remove the phrases that indicate an outage.
         self.database_is_away = _is_database_outage("; ".join(lines))
         self.text = f"{self.status} {message}".strip()
+        self.is_empty_path = self.not_found and self.body is not None and not self.errors
         wait = answer.headers.get("Retry-After", "")
         self.retry_after = min(float(wait), MAX_RETRY_AFTER) if wait.isdecimal() else 0.0
         self.location = answer.headers.get("Location", "") if answer.is_redirect else ""
@@ -122,6 +124,23 @@ class HttpError(Exception):
         """Whether a standby has not reached ``X-Vault-Index`` yet; OpenBao says so with a 429."""
         silent = self.status == HTTPStatus.TOO_MANY_REQUESTS and not self.errors
         return self.body is not None and (silent or self.status == HTTPStatus.PRECONDITION_FAILED)
+
+
+def data_of(answer: Any, key: str = "data") -> Json:
+    """Return the ``data`` of an answer, or another part.
+
+    Raises:
+        VaultUnreachable: The part is missing: the answer comes from a proxy, or is incomplete.
+    """
+    data = answer.get(key) if isinstance(answer, dict) else None
+    if not isinstance(data, dict):
+        raise VaultUnreachable("Vault's answer is not understood")
+    return data
+
+
+def data_or_empty(answer: Any) -> Json:
+    """Return the ``data`` of an answer that need not have any."""
+    return data_of(answer) if answer and answer.get("data") else {}
 
 
 def _mask_sent_values(message: str, sent: Json) -> str:

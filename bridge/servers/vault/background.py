@@ -83,7 +83,7 @@ class BackgroundWrites:
                 self._cancellation.record_abandoned_write()
             self.drop_results()
             if self._idle:
-                self._idle.disconnect()
+                self._idle.close()
 
     @property
     def session(self) -> Vault:

@@ -12,7 +12,7 @@ from bridge.model.reasons import Reason
 from bridge.model.versions.source import Source
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import boot_clock
-from bridge.servers.vault.answers import HttpError, Json
+from bridge.servers.vault.answers import HttpError, Json, data_of, data_or_empty
 from bridge.servers.vault.http import Http, RateLimit
 from bridge.servers.vault.kv import FolderMetadataLister, KvClient
 from bridge.servers.vault.leases import Leases
@@ -24,7 +24,7 @@ from bridge.servers.vault.login_end import (
     read_login_end,
 )
 from bridge.servers.vault.roles import StaticRoleClient
-from bridge.servers.vault.session import Session, data_of, error_for_response
+from bridge.servers.vault.session import Session, error_for_response
 from bridge.servers.vault.token_expiry import TokenExpiry
 from bridge.servers.vault.transit import Transit
 
@@ -74,29 +74,17 @@ class Vault:
     def for_command(cls, settings: VaultSettings, clock: Callable[[], float] = boot_clock) -> Vault:
         """Return a session that outlasts a rate limit, since a command has no next cycle."""
         vault = cls(settings, clock)
-        vault.outlasts_rate_limits = True
+        vault._limit.retries = True
         return vault
 
     @classmethod
     def with_token(cls, settings: VaultSettings, token: str) -> Vault:
-        """Return a session on a user's token, which is never revoked; ``auth`` is ignored."""
+        """Return a session on a user's token, which is never revoked; ``auth`` is ignored.
+
+        An empty token is not sent, so that an agent or a proxy adds its own.
+        """
         settings = replace(settings, auth=TokenFile(""))
         return cls(settings, shared=_new_login(settings, boot_clock, token, retries=True))
-
-    @classmethod
-    def without_token(cls, settings: VaultSettings) -> Vault:
-        """Return a session for an agent or a proxy that adds its own token; ``auth`` is ignored."""
-        settings = replace(settings, auth=TokenFile(""))
-        return cls(settings, shared=_new_login(settings, boot_clock, tokenless=True, retries=True))
-
-    @property
-    def outlasts_rate_limits(self) -> bool:
-        """Whether a request that meets a 429 is repeated, and later ones are slowed down."""
-        return self._limit.retries
-
-    @outlasts_rate_limits.setter
-    def outlasts_rate_limits(self, value: bool) -> None:
-        self._limit.retries = value
 
     @property
     def is_urgent(self) -> bool:
@@ -108,7 +96,7 @@ class Vault:
         self._http.is_urgent = value
 
     def close(self) -> None:
-        """Close the connections and revoke the token, if this session logged in for it."""
+        """Close the connections, and revoke the token unless this session is ``for_thread``."""
         self._http.close()
         if self._owns_login:
             self._login.revoke()
@@ -121,10 +109,6 @@ class Vault:
         other = Vault(self._settings, shared=(self._limit, self._login))
         other.set_cancellation(cancellation)
         return other
-
-    def disconnect(self) -> None:
-        """Close the connections; the next request opens new ones."""
-        self._http.close()
 
     def set_cancellation(self, cancellation: Cancellation) -> None:
         """Replace the cancellation that interrupts requests; a session may outlive its user."""
@@ -142,7 +126,7 @@ class Vault:
     def is_up(self) -> bool:
         """Return whether Vault as a whole answers and is unsealed, even if it refuses the login."""
         try:
-            health = self._http.health()
+            health = self.health()
         except VaultUnreachable:
             return False
         return bool(health.get("initialized")) and not health.get("sealed")
@@ -243,10 +227,9 @@ class Vault:
         If no answer comes, Vault may or may not have carried it out.
         """
         try:
-            answer = self.session.write(quote(api_path), body)
+            return data_or_empty(self.session.write(quote(api_path), body))
         except HttpError as error:
             raise error_for_response(error, source, api_path, "update") from None
-        return data_of(answer) if isinstance(answer, dict) and answer.get("data") else {}
 
     def own_token(self) -> Json:
         """Return the ``lookup-self`` data of the bridge's token; empty if that is not allowed."""
@@ -264,20 +247,18 @@ class Vault:
                 Reason.PERMISSION_DENIED if error.forbidden else Reason.VAULT_REFUSED,
                 f"Vault does not report the capabilities of the bridge's token ({error.text})",
             ) from None
-        data = data_of(answer)
-        return {path: list(data.get(path) or ()) for path in paths}
+        return {path: list(data_of(answer).get(path) or ()) for path in paths}
 
 
 def _new_login(
     settings: VaultSettings,
     clock: Callable[[], float],
-    token: str = "",
+    token: str | None = None,
     *,
-    tokenless: bool = False,
     retries: bool = False,
 ) -> tuple[RateLimit, Login]:
     """Return a login with its own connection, so that a caller can stop waiting for it."""
     limit = RateLimit(settings.max_rps, clock, retries=retries)
     http = Http(settings, limit)
     http.cancellation = http.cancellation.for_background_thread()
-    return limit, Login(http, settings.auth, clock, token, tokenless=tokenless)
+    return limit, Login(http, settings.auth, clock, token)

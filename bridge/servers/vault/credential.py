@@ -5,7 +5,7 @@ import re
 from bridge.errors import LoginRefused, VaultUnreachable
 from bridge.model.configuration.auth import Auth
 from bridge.runtime.text_files import decode, read_bytes
-from bridge.servers.vault.answers import HttpError, Json
+from bridge.servers.vault.answers import HttpError, Json, data_of
 from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT, Http
 
 Files = tuple[bytes, ...]
@@ -21,14 +21,13 @@ class LoginCredential:
     """The credential files of the configured login method.
 
     Attributes:
-        given: A user's token, in place of the content of a token file.
-        tokenless: Whether no token is sent, so that an agent or a proxy adds its own.
+        given: A user's token, in place of the content of a token file. If it is empty, no token
+            is sent, so that an agent or a proxy adds its own.
         secret_id: The secret id of the latest login.
     """
 
-    def __init__(self, http: Http, auth: Auth, given: str = "", *, tokenless: bool = False) -> None:
+    def __init__(self, http: Http, auth: Auth, given: str | None = None) -> None:
         self.given = given
-        self.tokenless = tokenless
         self._http = http
         self._auth = auth
         self.secret_id = ""
@@ -36,7 +35,7 @@ class LoginCredential:
 
     def read(self) -> Files:
         """Read the files. Raises ``LoginRefused`` if one is unreadable or holds no credential."""
-        if self.tokenless or not self._auth.files:
+        if self.given == "" or not self._auth.files:
             return (b"",)  # there is nothing to read, which is not a failure
         return tuple(map(self._read_file, self._auth.files))
 
@@ -90,33 +89,25 @@ def _unwrap_secret_id(http: Http, token: str, *, mount: str, file: str) -> str:
         LoginRefused: The token is invalid, wraps something else, or cannot pass the proxy.
         VaultUnreachable: Vault gives no usable answer.
     """
-    # Look up the API path whose answer the token wraps. That does not use the token up.
-    try:  # hvac has no method for it
-        path = str(http.post("sys/wrapping/lookup", "", {"token": token})["data"]["creation_path"])
-    except HttpError as error:
-        raise _unwrap_error(file, error) from None
-    except KeyError, TypeError:
-        raise VaultUnreachable("Vault's answer is not understood") from None
-    if not re.fullmatch(rf"auth/{re.escape(mount)}/role/[^/]+/secret-id", path):
-        raise LoginRefused(
-            f"{file} wraps something else than a secret id of auth/{mount}",
-            hint="somebody may have put it there: find out who, and make a fresh one",
-        )
-    if http.does_proxy_replace_tokens():
-        raise LoginRefused(f"the secret id cannot be unwrapped: {PROXY_REPLACES_TOKENS_HINT}")
     try:
-        return str(http.api(token).wrapping.unwrap()["data"]["secret_id"])
+        # Look up the API path whose answer the token wraps. That does not use the token up.
+        lookup = data_of(http.post("sys/wrapping/lookup", "", {"token": token}))
+        path = str(lookup["creation_path"])
+        if not re.fullmatch(rf"auth/{re.escape(mount)}/role/[^/]+/secret-id", path):
+            raise LoginRefused(
+                f"{file} wraps something else than a secret id of auth/{mount}",
+                hint="somebody may have put it there: find out who, and make a fresh one",
+            )
+        if http.does_proxy_replace_tokens():
+            raise LoginRefused(f"the secret id cannot be unwrapped: {PROXY_REPLACES_TOKENS_HINT}")
+        return str(data_of(http.api(token).wrapping.unwrap())["secret_id"])
+    except KeyError:
+        raise VaultUnreachable("Vault's answer is not understood") from None
     except HttpError as error:
-        raise _unwrap_error(file, error) from None
-    except KeyError, TypeError:
-        raise VaultUnreachable("the unwrapped answer is not understood") from None
-
-
-def _unwrap_error(file: str, error: HttpError) -> LoginRefused:
-    if "wrapping token is not valid" not in error.text:
-        return LoginRefused(f"Vault does not unwrap {file} ({error.text})")
-    return LoginRefused(
-        f"the wrapped secret id in {file} was opened before, or has expired",
-        hint="a wrapped one serves a single start of the bridge; if this is the first, somebody"
-        " else has it: revoke it, and make a fresh one",
-    )
+        if "wrapping token is not valid" not in error.text:
+            raise LoginRefused(f"Vault does not unwrap {file} ({error.text})") from None
+        raise LoginRefused(
+            f"the wrapped secret id in {file} was opened before, or has expired",
+            hint="a wrapped one serves a single start of the bridge; if this is the first, somebody"
+            " else has it: revoke it, and make a fresh one",
+        ) from None

@@ -11,9 +11,9 @@ from urllib.parse import quote
 from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.vault.folder import Folder
-from bridge.servers.vault.answers import HttpError, Json
+from bridge.servers.vault.answers import HttpError, Json, data_of, data_or_empty
 from bridge.servers.vault.kv import list_folder
-from bridge.servers.vault.session import Session, data_of, error_for_response
+from bridge.servers.vault.session import Session, error_for_response
 
 _JSON_LIMIT_ERROR = re.compile(
     r"refused JSON input due to high complexity"  # OpenBao
@@ -79,7 +79,7 @@ class KvDocumentStore:
             try:
                 return list_folder(self._session, api_path, retry=False).names
             except HttpError as error:
-                if not error.not_found or error.body is None or error.errors:
+                if not error.is_empty_path:
                     raise
                 return []
 
@@ -107,9 +107,9 @@ class KvDocumentStore:
         try:
             return data_of(read(path, mount_point=self._mount, **options))
         except HttpError as error:
-            if not error.not_found or error.body is None or error.errors:
+            if not error.is_empty_path:
                 raise
-            return error.body.get("data") or {}  # a deleted version comes with its metadata
+            return data_or_empty(error.body)  # a deleted version comes with its metadata
 
     @contextmanager
     def _translating_errors(self, part: str, path: str, capability: str) -> Iterator[str]:

@@ -96,7 +96,7 @@ class RateLimit:
     Attributes:
         clock: Monotonic seconds.
         limited: API paths of the latest requests that met a rate limit.
-        held: The requests that a control group has held.
+        held: The requests that a control group has held, by method and API path.
         index: ``X-Vault-Index`` of the latest write, and until when it is sent.
         proxied: Whether `vault proxy` or `vault agent` has answered.
         prefix_works: Whether Vault has understood a request below the address's path prefix.
@@ -111,7 +111,7 @@ class RateLimit:
         self._gap = 1.0 / max_rps
         self.clock = clock
         self.limited: deque[str] = deque(maxlen=16)
-        self.held = RequestsHeldByControlGroup(clock)
+        self.held: dict[str, _HeldRequest] = {}
         self.index = ("", 0.0)
         self.proxied = False
         self.prefix_works = False
@@ -290,8 +290,9 @@ class Http:
     ) -> Any:
         """Send a request. A ``write`` has the longer timeout, and is waited for after a stop."""
         request = f"{method} {api_path}"
-        if (held := self._limit.held.answer_if_too_early_to_resend(request)) is not None:
-            raise HeldByControlGroup(held, prefix=self._prefix)
+        held = self._limit.held.get(request)
+        if held and self._limit.clock() < held.until:
+            raise HeldByControlGroup(held.answer, prefix=self._prefix)
         headers = self._headers(api_path, token)
         if method == "patch":
             headers["Content-Type"] = "application/merge-patch+json"
@@ -325,11 +326,13 @@ class Http:
     def _raise_if_held_by_control_group(
         self, request: str, answer: requests.Response, headers: dict[str, str]
     ) -> None:
-        if is_held_by_control_group(answer, _WRAP_TTL if "X-Vault-Wrap-TTL" in headers else 0):
+        previous = self._limit.held.pop(request, None)
+        if _is_held_by_control_group(answer, _WRAP_TTL if "X-Vault-Wrap-TTL" in headers else 0):
             VAULT.add(RequestOutcome.REFUSED)
-            self._limit.held.record(request, answer)
+            count = previous.count + 1 if previous else 1
+            until = self._limit.clock() + backoff_delay(count, FIRST_PAUSE, LONGEST_PAUSE)
+            self._limit.held[request] = _HeldRequest(answer, count, until)
             raise HeldByControlGroup(answer, prefix=self._prefix)
-        self._limit.held.forget(request)
 
     def _headers(self, api_path: str, token: str) -> dict[str, str]:
         headers = {"X-Vault-Token": token} if token else {}
@@ -462,7 +465,7 @@ class HeldByControlGroup(HttpError):
         )
 
 
-def is_held_by_control_group(answer: requests.Response, requested_ttl: int = 0) -> bool:
+def _is_held_by_control_group(answer: requests.Response, requested_ttl: int) -> bool:
     """Return whether a successful answer is wrapped other than requested.
 
     Args:
@@ -470,10 +473,8 @@ def is_held_by_control_group(answer: requests.Response, requested_ttl: int = 0) 
     """
     if not _WRAP_INFO.search(answer.content):
         return False  # spares a long list its parsing
-    try:
-        wrap_info = answer.json()["wrap_info"]  # the match may be a field of a secret
-    except ValueError, KeyError, TypeError:
-        return False
+    body = _json_or_none(answer)  # the match may be a field of a secret
+    wrap_info = body.get("wrap_info") if isinstance(body, dict) else None
     if not isinstance(wrap_info, dict):
         return False
     return not requested_ttl or wrap_info.get("ttl") != requested_ttl
@@ -484,31 +485,3 @@ class _HeldRequest:
     answer: requests.Response = field(repr=False)
     count: int
     until: float
-
-
-class RequestsHeldByControlGroup:
-    """The requests that a control group has held, by method and API path, across connections.
-
-    Args:
-        clock: Monotonic seconds.
-    """
-
-    def __init__(self, clock: Callable[[], float]) -> None:
-        self._clock = clock
-        self._holds: dict[str, _HeldRequest] = {}
-
-    def answer_if_too_early_to_resend(self, request: str) -> requests.Response | None:
-        """Return the wrapped answer to a request if it is too early to send that again."""
-        hold = self._holds.get(request)
-        return hold.answer if hold and self._clock() < hold.until else None
-
-    def record(self, request: str, answer: requests.Response) -> None:
-        """Record that a request was held."""
-        previous = self._holds.get(request)
-        count = previous.count + 1 if previous else 1
-        pause = backoff_delay(count, FIRST_PAUSE, LONGEST_PAUSE)
-        self._holds[request] = _HeldRequest(answer, count, self._clock() + pause)
-
-    def forget(self, request: str) -> None:
-        """Record that a request was carried out."""
-        self._holds.pop(request, None)

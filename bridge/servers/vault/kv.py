@@ -24,8 +24,8 @@ from bridge.model.vault.folder import CachedResponse, ReadUnit, UnbatchedReason
 from bridge.model.versions.documents import Document, PathList
 from bridge.model.versions.source import Prefix, Source
 from bridge.runtime.clock import boot_clock
-from bridge.servers.vault.answers import HttpError, Json
-from bridge.servers.vault.session import Session, data_of, error_for_response, missing_mount_error
+from bridge.servers.vault.answers import HttpError, Json, data_of
+from bridge.servers.vault.session import Session, error_for_response, missing_mount_error
 
 _MOUNT_CACHE_SECONDS = 60.0
 """Seconds for which a mount stays known as KV v2. Otherwise each poll of a missing path would take
@@ -56,10 +56,9 @@ class KvClient:
         """
         api = self._session.reads if with_retries else self._session.reads_without_retry
         try:
-            answer = api.kv.read_secret_metadata(path.vault_path, path.mount)
+            return data_of(api.kv.read_secret_metadata(path.vault_path, path.mount))
         except HttpError as error:
             raise self._error_for_failed_read(error, path, "metadata") from None
-        return data_of(answer)
 
     def read_version(self, path: Source, version: int) -> Json:
         """Read one version: ``data`` with its fields, and ``metadata`` with its ``created_time``.
@@ -119,14 +118,13 @@ class KvClient:
         if self._scan_failed_at_login.get(prefix) != self._session.login.count:
             try:
                 # A scan has no pages, so `pagination_limit` denies it.
-                scanned = _request_names_in_folder(
+                # Empty is ambiguous: no paths, or a server that ignores `scan`.
+                if scanned := _request_names_in_folder(
                     self._session, root, f"scan=true&limit={NO_LIMIT}", with_retries
-                )
+                ):
+                    return PathList(tuple(sorted(scanned)))
             except HttpError, NotVault:  # a gateway may block it; lists work too
                 self._scan_failed_at_login[prefix] = self._session.login.count
-            else:
-                if scanned:  # empty is ambiguous: no paths, or a server that ignores `scan`
-                    return PathList(tuple(sorted(scanned)))
         paths: list[str] = []
         denied: list[str] = []
         folders, requests_sent = [""], 0
@@ -144,18 +142,19 @@ class KvClient:
                     raise VaultUnreachable(f"Vault answered {error.text} for {folder}") from None
                 continue
             requests_sent += listing.requests
-            names = listing.names
-            folders += (f"{folder}{name}" for name in names if name.endswith("/"))
-            paths += (f"{folder}{name}" for name in names if not name.endswith("/"))
+            folders += (folder + name for name in listing.names if name.endswith("/"))
+            paths += (folder + name for name in listing.names if not name.endswith("/"))
         return PathList(tuple(sorted(paths)), tuple(sorted(denied)), requests_sent)
 
     # --- answers ---------------------------------------------------------------------------------
 
     def _error_for_failed_listing(self, error: HttpError, prefix: Prefix) -> VaultError:
         api_path = f"{prefix.mount}/metadata/{prefix.vault_path}"
-        message = f"there is no path below {prefix} in Vault"
-        hint = "write one, or correct `mount` and `prefix`"
-        absent = VaultRefused(Reason.PATH_MISSING, message, hint=hint)
+        absent = VaultRefused(
+            Reason.PATH_MISSING,
+            f"there is no path below {prefix} in Vault",
+            hint="write one, or correct `mount` and `prefix`",
+        )
         refused = error_for_response(error, prefix, f"{api_path}*", "list", absent=absent)
         return self.error_if_not_kv2(prefix.below("")) or refused if refused is absent else refused
 
@@ -292,8 +291,7 @@ class FolderMetadataLister:
                     content, remaining, read, unit.pages.get(api_path)
                 )
             except HttpError as error:
-                reason = _why_folder_cannot_be_listed(error)
-                if reason:
+                if reason := _why_folder_cannot_be_listed(error):
                     return reason
                 break  # nothing is listed after that name
             except PARSE_ERRORS:
@@ -345,8 +343,7 @@ def _parse_page(
         return previous
     data = json.loads(content)["data"]
     infos: Mapping[str, Any] = data["key_info"]
-    keys: list[str] = data["keys"]
-    last = max(keys, default="")
+    last = max(data["keys"], default="")
     if not isinstance(last, str):
         raise TypeError("names are texts")
     cached_documents = previous.documents if previous else {}
@@ -357,7 +354,7 @@ def _parse_page(
                 document = read(infos[name])
                 cached = cached_documents.get(name)
                 documents[name] = cached if cached is not None and cached == document else document
-    return CachedResponse(digest, documents, last, len(keys))
+    return CachedResponse(digest, documents, last, len(data["keys"]))
 
 
 def _why_folder_cannot_be_listed(error: HttpError) -> UnbatchedReason | None:
@@ -409,7 +406,7 @@ def list_folder(session: Session, folder: str, *, retry: bool) -> Listing:
             query = f"list=true&after={quote(last, safe='')}"
             page = _request_names_in_folder(session, folder, query, retry)
         except HttpError as error:
-            if error.not_found and error.body is not None and not error.errors:
+            if error.is_empty_path:
                 break  # no name follows
             raise
         page = [name for name in page if name > last]  # a server without pages repeats them all

@@ -19,12 +19,11 @@ from bridge.model.text.masking import MASK
 from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
 from bridge.runtime.retries import repeat_until_true
-from bridge.servers.vault.answers import HttpError, Json
+from bridge.servers.vault.answers import HttpError, Json, data_of
 from bridge.servers.vault.http import PROXY_REPLACES_TOKENS_HINT, STANDBY_RETRY_PAUSES
 from bridge.servers.vault.roles import Roles
 from bridge.servers.vault.session import (
     Session,
-    data_of,
     missing_mount_error,
     refusal_remedy,
     translating_post_errors,
@@ -249,8 +248,10 @@ class Leases:
         except HttpError as error:
             if error.not_found and not error.errors:
                 return None
-            denied = f"the bridge's token may not read the token role {self._custody.token_role}"
             if error.forbidden:
+                denied = (
+                    f"the bridge's token may not read the token role {self._custody.token_role}"
+                )
                 raise VaultRefused(Reason.PERMISSION_DENIED, denied) from None
             message = f"Vault answered {error.text} at {error.api_path}"
             raise VaultRefused(Reason.VAULT_REFUSED, message) from None
@@ -332,9 +333,11 @@ def _validated_credential(
     """Return the credential in an answer. Raises ``VaultRefused`` if the bridge cannot hold it."""
     lease = str(answer["lease_id"])
     if not lease.startswith(role.lease_prefix):
-        message = f"{role} answers with the lease of another path"
-        hint = "name the path as Vault has it, without a namespace or a gateway's alias"
-        raise VaultRefused(Reason.VAULT_REFUSED, message, hint=hint)
+        raise VaultRefused(
+            Reason.VAULT_REFUSED,
+            f"{role} answers with the lease of another path",
+            hint="name the path as Vault has it, without a namespace or a gateway's alias",
+        )
     try:
         return IssuedCredential(
             lease,

@@ -19,8 +19,8 @@ import requests
 
 from bridge.errors import PARSE_ERRORS, LoginRefused, NotVault, VaultError, VaultUnreachable
 from bridge.model.configuration.auth import Auth
-from bridge.model.text.times import parse_nanoseconds
-from bridge.servers.vault.answers import REFUSED_TOKEN_HINT, HttpError, Json
+from bridge.model.text.times import parse_seconds_or_none
+from bridge.servers.vault.answers import REFUSED_TOKEN_HINT, HttpError, Json, data_of
 from bridge.servers.vault.credential import Files, LoginCredential, decode_and_strip
 from bridge.servers.vault.http import Http
 from bridge.servers.vault.login_end import LoginEnd, ReplacementWatch, read_login_end
@@ -123,8 +123,7 @@ class Login:
     Args:
         http: A connection of its own.
         clock: Monotonic seconds.
-        given: A user's token, in place of the content of a token file.
-        tokenless: Whether no token is sent, so that an agent or a proxy adds its own.
+        given: As for ``LoginCredential``.
 
     Attributes:
         count: Number of logins; a fresh token may have more rights than the last one.
@@ -138,15 +137,13 @@ class Login:
         http: Http,
         auth: Auth,
         clock: Callable[[], float],
-        given: str = "",
-        *,
-        tokenless: bool = False,
+        given: str | None = None,
     ) -> None:
         self._http = http
         self._auth = auth
         self._clock = clock
         self._token: _Token | None = None
-        self._credential = LoginCredential(http, auth, given, tokenless=tokenless)
+        self._credential = LoginCredential(http, auth, given)
         self._token_files: Files = ()
         self._refused_files: Files | None = None
         self._refusal_times: tuple[float, ...] = ()
@@ -218,9 +215,8 @@ class Login:
 
         False while there is no token: it would only wait for a thread that is logging in.
         """
-        if self._token is None:
-            return False
-        return not self._auth.logs_in or self.seconds_until_renewal == 0.0
+        may_be_due = not self._auth.logs_in or self.seconds_until_renewal == 0.0
+        return self._token is not None and may_be_due
 
     def renew_if_due(self) -> None:
         """Renew or replace the token if that is due; errors are not reported.
@@ -314,7 +310,7 @@ class Login:
         Raises:
             LoginRefused: The token was not obtained by a login, so it may really be dead.
         """
-        if self._credential.given or self._credential.tokenless:
+        if self._credential.given is not None:
             raise LoginRefused(
                 "Vault does not accept the token",
                 hint="run `vault login`, or set `$VAULT_TOKEN`; if it is fresh, "
@@ -386,7 +382,7 @@ class Login:
     @property
     def new_token_hint(self) -> str:
         """The step that gets a further policy into the token; empty if the bridge takes it."""
-        if self._credential.tokenless:
+        if self._credential.given == "":
             step = "restart the agent or proxy"
         elif self._credential.given:
             step = "log in again"
@@ -416,10 +412,7 @@ class Login:
             return expiry.at if expiry and not expiry.like_an_agents else None
         self.token()
         expiration = str((self._look_up_secret_id() or {}).get("expiration_time", _NEVER))
-        try:
-            at = None if expiration == _NEVER else parse_nanoseconds(expiration) / 1e9
-        except ValueError:
-            return None
+        at = None if expiration == _NEVER else parse_seconds_or_none(expiration)
         if at and self._auth.secret_id:
             end = LoginEnd(name="secret id", file=self._auth.secret_id.path, at=at)
             self._known_end = self._token_files, end
@@ -446,9 +439,9 @@ class Login:
             text, token = self.token(), self._token
             if token and not token.ttl and not token.is_ttl_unknown:
                 return None  # it does not expire
-            is_users = bool(self._credential.given or self._credential.tokenless)
             try:
-                return find_token_expiry(self._http.api(text), may_renew=not is_users)
+                may_renew = self._credential.given is None  # a user's token is left as it is
+                return find_token_expiry(self._http.api(text), may_renew=may_renew)
             except TokenLeftLong:
                 if token:
                     self._token = replace(token, is_left_long=True)
@@ -575,15 +568,13 @@ class Login:
         answer = self._log_in_and_get_auth_block(files)
         try:
             ttl = float(answer.get("lease_duration") or 0)
-            role = str((answer.get("metadata") or {}).get("role_name", ""))
-            renewable = bool(answer.get("renewable")) and ttl > 0
             return _Token(
                 text=str(answer["client_token"]),
                 sent=sent,
                 ttl=ttl,
-                renewable=renewable,
+                renewable=bool(answer.get("renewable")) and ttl > 0,
                 initial_ttl=ttl,
-                role=role,
+                role=str((answer.get("metadata") or {}).get("role_name", "")),
                 policies=frozenset(answer.get("policies") or ()),
                 has_limited_uses=bool(answer.get("num_uses")),
             )
@@ -597,7 +588,7 @@ class Login:
         except LoginRefused as error:
             raise self._record_denial(files, error) from None
         try:
-            answer = self._http.post(login_path(self._auth), "", body)["auth"]
+            answer = data_of(self._http.post(login_path(self._auth), "", body), "auth")
         except HttpError as error:
             refusal = self._error_for_failed_login(files, error)
             raise self._error_if_expired(files, refusal.message) or refusal from None
@@ -607,10 +598,6 @@ class Login:
                 raise
             failure = f"the login at auth/{self._auth.mount} was answered with {error.status}"
             raise self._error_if_expired(files, failure) or error from None
-        except KeyError, TypeError:
-            answer = None
-        if not isinstance(answer, dict):
-            raise VaultUnreachable("Vault's answer to the login is not understood")
         if answer.get("mfa_requirement"):
             message = f"the login at auth/{self._auth.mount} requires MFA"
             raise self._record_denial(files, LoginRefused(message, hint="exempt the bridge's role"))

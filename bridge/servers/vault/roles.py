@@ -18,8 +18,8 @@ from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import NEVER_ROTATED, RoleDocument, StaticDocument, StaticRole
 from bridge.model.versions.source import RoleSet, Source
 from bridge.runtime.clock import Clock, boot_clock
-from bridge.servers.vault.answers import HttpError, Json
-from bridge.servers.vault.session import Session, data_of, error_for_response, missing_mount_error
+from bridge.servers.vault.answers import HttpError, Json, data_of
+from bridge.servers.vault.session import Session, error_for_response, missing_mount_error
 
 VAULT_DEFAULT_MAX_TTL = 768 * 3600.0
 """Vault's default maximum in seconds, if neither the role nor the mount has one."""
@@ -116,9 +116,11 @@ class Roles:
         except HttpError as error:
             if not _is_unknown_api_path(error):
                 raise error_for_response(error, role, api_path, "read") from None
-            message = f"no engine in Vault serves {role}"
-            hint = "correct `path`; `vault secrets list` and `vault path-help MOUNT` help"
-            raise VaultRefused(Reason.MOUNT_MISSING, message, hint=hint) from None
+            raise VaultRefused(
+                Reason.MOUNT_MISSING,
+                f"no engine in Vault serves {role}",
+                hint="correct `path`; `vault secrets list` and `vault path-help MOUNT` help",
+            ) from None
         paths = ((answer or {}).get("openapi") or {}).get("paths") or {}
         methods = {str(key).upper() for operations in paths.values() for key in operations}
         return frozenset(methods & {"GET", "POST"})

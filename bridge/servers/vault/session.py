@@ -141,18 +141,6 @@ def _pause_before_next_read(state: tenacity.RetryCallState) -> float:
     return max(asked_for, tenacity.wait_random_exponential(multiplier=0.1)(state))
 
 
-def data_of(answer: Any, key: str = "data") -> Json:
-    """Return the ``data`` of an answer, or another part.
-
-    Raises:
-        VaultUnreachable: The part is missing: the answer comes from a proxy, or is incomplete.
-    """
-    data = answer.get(key) if isinstance(answer, dict) else None
-    if not isinstance(data, dict):
-        raise VaultUnreachable("Vault's answer is not understood")
-    return data
-
-
 def missing_mount_error(error: HttpError, source: Source | Folder) -> VaultError | None:
     """Diagnose a 404 as a missing namespace or mount; None for a missing path or role."""
     if not error.not_found:
@@ -234,11 +222,9 @@ def error_for_response(
             hint=error.with_login_hint(f'grant `{capability}` on "{api_path}"'),
         )
     if error.not_found:
-        not_found = f"there is nothing at {api_path} in Vault"
-        return (
-            missing_mount_error(error, source)
-            or absent
-            or VaultRefused(Reason.PATH_MISSING, not_found)
+        absent = absent or VaultRefused(
+            Reason.PATH_MISSING, f"there is nothing at {api_path} in Vault"
         )
+        return missing_mount_error(error, source) or absent
     message = f"Vault answered {error.text} for {requested or source}"
     return VaultRefused(Reason.VAULT_REFUSED, message, hint=refusal_remedy(error))

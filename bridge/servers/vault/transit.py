@@ -5,8 +5,8 @@ import base64
 from bridge.errors import VaultRefused, VaultUnreachable
 from bridge.model.configuration.settings import TransitKey
 from bridge.model.reasons import Reason
-from bridge.servers.vault.answers import HttpError
-from bridge.servers.vault.session import Session, data_of, translating_post_errors
+from bridge.servers.vault.answers import HttpError, data_of
+from bridge.servers.vault.session import Session, translating_post_errors
 
 _MALFORMED = r"invalid (base64 )?signature|supplied signature"
 """Vault's refusals of a signature that this key cannot have made."""

@@ -220,7 +220,7 @@ def test_sealed_vault_gives_a_hint_on_offline_verification(
         def close(self) -> None:
             """Nothing is open."""
 
-    monkeypatch.setattr("bridge.cli.evidence_steps.Vault", Sealed)
+    monkeypatch.setattr("bridge.cli.evidence_steps.Vault.for_command", Sealed)
     config = tmp_path / "bridge.yaml"
     config.write_text(
         "vault: {address: 'http://127.0.0.1:1', auth: {method: token, token_file: t}}\n"

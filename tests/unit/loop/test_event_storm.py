@@ -32,7 +32,7 @@ class _Vault(FakeVault):
     def for_thread(self, _cancellation: object) -> FakeVault:
         return self
 
-    def disconnect(self) -> None:
+    def close(self) -> None:
         pass
 
 

@@ -60,7 +60,7 @@ class _Vault:
         self.sessions += 1
         return cast("Vault", self)
 
-    def disconnect(self) -> None:
+    def close(self) -> None:
         pass
 
     def is_up(self) -> bool:
