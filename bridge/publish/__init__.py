@@ -4,7 +4,8 @@ Each sink is a projection of a cycle's observations, decisions and actions. It t
 returns at once. Slow work runs in the sink's own thread, behind a bounded queue.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from typing import Protocol
 
 from bridge.config import Configuration
@@ -49,31 +50,30 @@ class SinkDispatcher:
     def configure(self, configuration: Configuration) -> None:
         """Apply a configuration to all sinks."""
         for sink in self._sinks:
-            try:
+            with self._logging_failure(sink):
                 sink.configure(configuration)
-            except Exception as error:  # noqa: BLE001 - as in `publish`
-                self._log_failure(sink, error)
 
     def publish(self, report: CycleReport) -> None:
         """Pass the report of a cycle to all sinks."""
         for sink in self._sinks:
-            try:
+            with self._logging_failure(sink):
                 sink.publish(report)
-            except Exception as error:  # noqa: BLE001 - a failing sink must not stop rotations
-                self._log_failure(sink, error)
-            else:
                 self._failing.discard(sink.name)
 
     def close(self) -> None:
         """Stop all sinks, in reverse order."""
         for sink in reversed(self._sinks):
-            try:
+            with self._logging_failure(sink):
                 sink.close()
-            except Exception as error:  # noqa: BLE001 - as in `publish`
-                self._log_failure(sink, error)
 
-    def _log_failure(self, sink: Sink, error: Exception) -> None:
+    @contextmanager
+    def _logging_failure(self, sink: Sink) -> Iterator[None]:
         """Log a sink's failure once, until the sink works again."""
-        if sink.name not in self._failing:
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - a failing sink must not stop rotations
+            if sink.name not in self._failing:
+                self._log.error(
+                    Event.OUTLET_FAILED, outlet=sink.name, error=describe_traceback(error)
+                )
             self._failing.add(sink.name)
-            self._log.error(Event.OUTLET_FAILED, outlet=sink.name, error=describe_traceback(error))

@@ -65,7 +65,8 @@ def server_context(cert_file: str, key_file: str) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     try:
-        context.load_cert_chain(cert_file, key_file, password=_reject_encrypted_key)
+        # Without a password, OpenSSL would prompt for that of an encrypted key on the terminal.
+        context.load_cert_chain(cert_file, key_file, password="")
     except (FileNotFoundError, PermissionError) as error:
         file = key_file if os.access(cert_file, os.R_OK) else cert_file
         raise UnusableHttpServerFile(
@@ -85,11 +86,6 @@ _TLS_HINT = (
 )
 
 
-def _reject_encrypted_key() -> str:
-    """Refuse an encrypted key; OpenSSL would prompt for its password on the terminal."""
-    raise ValueError("the key has a password")
-
-
 class Token:
     """The token that requests must contain; it is compared in constant time.
 
@@ -99,14 +95,13 @@ class Token:
 
     def __init__(self, file: str) -> None:
         try:
-            content = read_text(file).strip().encode()
+            self._content = read_text(file).strip().encode()
         except OSError as error:
             raise UnusableHttpServerFile(
                 f"cannot read {file} ({error.strerror})", hint=_TOKEN_HINT
             ) from None
-        if not content:
+        if not self._content:
             raise UnusableHttpServerFile(f"{file} is empty", hint=_TOKEN_HINT)
-        self._content = content
 
     def accepts(self, authorization: str) -> bool:
         """Return whether a request's ``Authorization`` contains the token.

@@ -11,6 +11,7 @@ import queue
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 
 import tenacity
 
@@ -46,7 +47,7 @@ Deliver = Callable[[Receiver, Message], object]
 
 
 class DeliveryQueue:
-    """Delivers one receiver's messages in order, in a thread that starts with the first message.
+    """Delivers one receiver's messages in order, in a thread of its own.
 
     Args:
         log: A structlog logger.
@@ -69,9 +70,8 @@ class DeliveryQueue:
         self._deliver = deliver
         self._clock = clock
         self._retry_until = 0.0
-        self._queue: queue.Queue[tuple[Message, float] | None] = queue.Queue(MAX_QUEUED_MESSAGES)
+        self._queue: queue.Queue[tuple[Message, float]] = queue.Queue(MAX_QUEUED_MESSAGES)
         self._given_up = threading.Event()
-        self._thread: threading.Thread | None = None
         self._dropping = False
         self._failing = False
         self._retrying = tenacity.Retrying(
@@ -82,13 +82,12 @@ class DeliveryQueue:
             sleep=tenacity.sleep_using_event(self._given_up),
             reraise=True,
         )
+        name = f"notify {receiver.url_file}"
+        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
+        self._thread.start()
 
     def enqueue(self, message: Message) -> None:
         """Queue a message without blocking; drop it if the queue is full."""
-        if self._thread is None:
-            name = f"notify {self._receiver.url_file}"
-            self._thread = threading.Thread(target=self._run, name=name, daemon=True)
-            self._thread.start()
         try:
             self._queue.put_nowait((message, self._clock()))
         except queue.Full:
@@ -104,32 +103,28 @@ class DeliveryQueue:
             self._dropping = False
 
     def request_stop(self) -> None:
-        """Tell the thread to exit once the queue is empty, or to give up if the queue is full."""
-        try:
-            self._queue.put_nowait(None)
-        except queue.Full:
-            self._given_up.set()
+        """Tell the thread to exit once the queue is empty."""
+        self._queue.shutdown()
 
     def wait(self, seconds: float) -> None:
         """Wait for the thread to exit, then stop its retries; a request in flight is left alone."""
-        if self._thread:
-            self._thread.join(seconds)
+        self._thread.join(seconds)
         self._given_up.set()
 
     def _run(self) -> None:
-        while (item := self._queue.get()) is not None and not self._given_up.is_set():
-            message, posted_at = item
-            self._retry_until = posted_at + MAX_RETRY_SECONDS
-            try:
-                self._retrying(self._attempt_delivery, message)
-                self._counts.add(NotificationOutcome.DELIVERED)
-            except Exception as error:  # noqa: BLE001 - the next message may still be delivered
-                self._counts.add(NotificationOutcome.GIVEN_UP)
-                is_expected = isinstance(error, NotDelivered)
-                error_message = (
-                    str(error) if is_expected else f"unexpected error: {describe_traceback(error)}"
-                )
-                self._log_failure(error_message)
+        with suppress(queue.ShutDown):
+            while not self._given_up.is_set():
+                self._deliver_or_give_up(*self._queue.get())
+
+    def _deliver_or_give_up(self, message: Message, queued_at: float) -> None:
+        self._retry_until = queued_at + MAX_RETRY_SECONDS
+        try:
+            self._retrying(self._attempt_delivery, message)
+            self._counts.add(NotificationOutcome.DELIVERED)
+        except Exception as error:  # noqa: BLE001 - the next message may still be delivered
+            self._counts.add(NotificationOutcome.GIVEN_UP)
+            # A failed attempt has logged its ``NotDelivered``, so only other errors are logged.
+            self._log_failure(f"unexpected error: {describe_traceback(error)}")
 
     def _attempt_delivery(self, message: Message) -> None:
         try:

@@ -96,8 +96,7 @@ class HttpSink:
             accept: The request's ``Accept`` header.
         """
         configuration = self._configuration
-        if configuration is None:
-            raise AssertionError("nothing is asked before there is a configuration")
+        assert configuration  # noqa: S101 - only a configuration starts the server
         report, leader_report = self._latest
         vitals, age = self._heartbeat.snapshot()
         if vitals.outage:

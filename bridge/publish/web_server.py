@@ -14,8 +14,9 @@ import asyncio
 import gzip
 import socket
 import ssl
-import threading
 from collections.abc import Callable, Mapping
+from concurrent.futures import Future, InvalidStateError
+from contextlib import suppress
 from dataclasses import replace
 from email.utils import formatdate
 from typing import Any, cast
@@ -69,8 +70,7 @@ class _ConnectionSlots:
 
     def abort(self, connection: _Connection) -> None:
         """Close a connection at once, discarding unsent data."""
-        transport = self._open.pop(connection, None)
-        if transport is not None:
+        if transport := self._open.pop(connection, None):
             cast("asyncio.WriteTransport", transport).abort()
 
     def release(self, connection: _Connection) -> None:
@@ -144,13 +144,13 @@ class _Connection(H11Protocol):
 class _Server(uvicorn.Server):
     """uvicorn's server, changed to wait for a stop event instead of polling ten times a second."""
 
-    def __init__(self, config: uvicorn.Config, slots: _ConnectionSlots) -> None:
+    def __init__(self, config: uvicorn.Config, slots: _ConnectionSlots, stop: Future[None]) -> None:
         super().__init__(config)
         self._slots = slots
-        self.stopping = asyncio.Event()
+        self._stop = stop
 
     async def main_loop(self) -> None:
-        await self.stopping.wait()
+        await asyncio.wrap_future(self._stop)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         self._slots.abort_all()
@@ -174,9 +174,7 @@ class WebServer:
         self._respond = respond
         self._secure = secure
         self._log = log
-        self._lock = threading.Lock()
-        self._stopped = False
-        self._stop: Callable[[], object] = lambda: None
+        self._stop = Future[None]()
         self._logged_error = ""
 
     def run(self, listener: socket.socket) -> None:
@@ -185,9 +183,8 @@ class WebServer:
 
     def stop(self) -> None:
         """Make ``run`` return. Safe in any thread, and before ``run`` has started."""
-        with self._lock:
-            self._stopped = True
-            self._stop()
+        with suppress(InvalidStateError):  # it was stopped before
+            self._stop.set_result(None)
 
     async def _run(self, listener: socket.socket) -> None:
         slots = _ConnectionSlots()
@@ -209,18 +206,8 @@ class WebServer:
             h11_max_incomplete_event_size=MAX_HEADER_BYTES,
             timeout_graceful_shutdown=int(GRACE),
         )
-        server = _Server(config, slots)
-        loop = asyncio.get_running_loop()
-        loop.set_exception_handler(self._handle_loop_error)
-        with self._lock:
-            if self._stopped:
-                server.stopping.set()
-            self._stop = lambda: loop.call_soon_threadsafe(server.stopping.set)
-        try:
-            await server.serve(sockets=[listener])
-        finally:
-            with self._lock:
-                self._stop = lambda: None
+        asyncio.get_running_loop().set_exception_handler(self._handle_loop_error)
+        await _Server(config, slots, self._stop).serve(sockets=[listener])
 
     def _handle_loop_error(self, _loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         """Log an uncaught exception of the event loop, unless it is a network error."""
