@@ -18,7 +18,7 @@ from docs.man_page import all_commands
 
 
 def surface():
-    metrics = [m for m in vars(definitions).values() if isinstance(m, definitions.Metric)]
+    metrics = definitions.METRICS
     schema = json_schema()
     return {
         *_commands(),

@@ -44,10 +44,10 @@ from bridge.model.versions.names import rotation_name
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.http.probes import readyz
 from bridge.report.metrics import definitions as names
-from bridge.report.metrics.definitions import Metric
 from bridge.report.metrics.states import (
+    METRIC_BY_NAME,
     RotationLag,
-    gauge,
+    gauges,
     outage_gauges,
     state_metrics,
     vault_metrics,
@@ -76,15 +76,14 @@ class Metrics:
 
     def __init__(self) -> None:
         disable_created_metrics()  # type: ignore[no-untyped-call]
-        registry = CollectorRegistry(auto_describe=False)
-        self._registry = registry
+        self._registry = registry = CollectorRegistry(auto_describe=False)
         ProcessCollector(registry=registry)
-        self._cycles = _counter(names.CYCLES, registry)
-        self._cycle_seconds = _histogram(names.CYCLE_SECONDS, registry, CYCLE_BUCKETS)
-        self._rolls = _counter(names.ROLLS, registry)
-        self._roll_seconds = _histogram(names.ROLL_SECONDS, registry, ROLL_BUCKETS)
-        self._rotation_lag = _histogram(names.ROTATION_LAG, registry, LAG_BUCKETS)
-        self._actions = _counter(names.ACTIONS, registry)
+        self._cycles = _counter("cycles_total", registry)
+        self._cycle_seconds = _histogram("cycle_duration_seconds", registry, CYCLE_BUCKETS)
+        self._rolls = _counter("rolls_total", registry)
+        self._roll_seconds = _histogram("roll_duration_seconds", registry, ROLL_BUCKETS)
+        self._rotation_lag = _histogram("rotation_lag_seconds", registry, LAG_BUCKETS)
+        self._actions = _counter("actions_total", registry)
         for outcome in names.ROLL_OUTCOMES:
             self._rolls.labels(outcome)
         for outcome in ("done", "failed"):
@@ -186,13 +185,13 @@ class Metrics:
             if "application/openmetrics-text" in bridge_state.accept
             else PROMETHEUS_TEXT
         )
-        counters = _serialize_metrics(self._registry.collect(), content_type)
-        own_metrics = _serialize_metrics(self._metrics_of_this_bridge(bridge_state), content_type)
+        families = (*self._registry.collect(), *self._metrics_of_this_bridge(bridge_state))
+        own_metrics = _serialize_metrics(families, content_type)
         trailer = _EOF if content_type == OPEN_METRICS else b""
         return HttpResponse(
             200,
             content_type,
-            counters + own_metrics + self._leader_metrics(bridge_state, content_type) + trailer,
+            own_metrics + self._leader_metrics(bridge_state, content_type) + trailer,
         )
 
     def _leader_metrics(self, bridge_state: BridgeState, content_type: str) -> bytes:
@@ -225,20 +224,24 @@ class Metrics:
         self, bridge_state: BridgeState
     ) -> Iterator[GaugeMetricFamily | CounterMetricFamily]:
         """Yield the metrics that each bridge has about itself."""
-        report = bridge_state.report
-        works = not bridge_state.cycle_error
-        yield gauge(names.BUILD_INFO, ((__version__,), 1))
-        yield gauge(names.LEADER, ((), float(report is not None and report.leads and works)))
-        yield gauge(names.READY, ((), float(readyz(bridge_state).status == HTTPStatus.OK)))
-        yield gauge(names.CONFIG_GOOD, ((), float(not bridge_state.refused)))
-        yield gauge(names.SWARM_UP, ((), float(report is not None and works)))
         outage = bridge_state.vitals.outage
         deadlines = outage.deadlines if outage else {}
-        yield gauge(names.OUTAGE_DEADLINE, *(((name,), at) for name, at in deadlines.items()))
-        yield gauge(names.LAST_CYCLE, ((), self._last_cycle_at or None))
-        yield _counter_family(names.VAULT_REQUESTS, VAULT)
-        yield _counter_family(names.ENGINE_REQUESTS, ENGINE)
-        yield _counter_family(names.NOTIFICATIONS, NOTIFICATIONS)
+        yield from gauges(
+            {
+                "build_info": {(__version__,): 1},
+                "leader": bridge_state.role == "leads",
+                "ready": readyz(bridge_state).status == HTTPStatus.OK,
+                "config_last_reload_successful": not bridge_state.refused,
+                "swarm_up": bridge_state.role in ("leads", "stands by"),
+                "outage_deadline_timestamp_seconds": {
+                    (name,): at for name, at in deadlines.items()
+                },
+                "last_cycle_timestamp_seconds": self._last_cycle_at or None,
+            }
+        )
+        yield _counter_family("vault_requests_total", VAULT)
+        yield _counter_family("engine_requests_total", ENGINE)
+        yield _counter_family("notifications_total", NOTIFICATIONS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -260,19 +263,20 @@ def _serialize_metrics(families: Iterable[Any], content_type: str) -> bytes:
     return generate_latest(registry)
 
 
-def _counter(metric: Metric, registry: CollectorRegistry) -> Counter:
+def _counter(name: str, registry: CollectorRegistry) -> Counter:
+    metric = METRIC_BY_NAME[name]
     return Counter(metric.full_name, metric.text, metric.labels, registry=registry)
 
 
-def _histogram(
-    metric: Metric, registry: CollectorRegistry, buckets: tuple[float, ...]
-) -> Histogram:
+def _histogram(name: str, registry: CollectorRegistry, buckets: tuple[float, ...]) -> Histogram:
+    metric = METRIC_BY_NAME[name]
     return Histogram(
         metric.full_name, metric.text, metric.labels, registry=registry, buckets=buckets
     )
 
 
-def _counter_family(metric: Metric, counters: Counters[Any]) -> CounterMetricFamily:
+def _counter_family(name: str, counters: Counters[Any]) -> CounterMetricFamily:
+    metric = METRIC_BY_NAME[name]
     family = CounterMetricFamily(metric.full_name, metric.text, labels=metric.labels)
     for outcome, count in counters.counts().items():
         family.add_metric((outcome,), count)

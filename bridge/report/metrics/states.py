@@ -1,8 +1,9 @@
 """Computes state gauges from the latest cycle, so that removed objects have no series."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
 from prometheus_client.core import GaugeMetricFamily
 
@@ -17,7 +18,7 @@ from bridge.model.text.times import parse_nanoseconds
 from bridge.model.vault.view import NOT_READ_YET
 from bridge.report.http.answers import BridgeState
 from bridge.report.metrics import definitions as names
-from bridge.report.metrics.definitions import Metric
+from bridge.report.metrics.definitions import METRICS
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,16 +42,22 @@ Lags = Mapping[str, RotationLag]
 """Lags by secret name."""
 
 
-def gauge(metric: Metric, *samples: tuple[tuple[str, ...], float | None]) -> GaugeMetricFamily:
-    """Build a Prometheus gauge from samples, each a pair of label values and a number.
+METRIC_BY_NAME = {metric.name: metric for metric in METRICS}
 
-    A sample whose number is None is left out.
-    """
-    family = GaugeMetricFamily(metric.full_name, metric.text, labels=metric.labels)
-    for labels, value in samples:
-        if value is not None:
-            family.add_metric(labels, value)
-    return family
+Samples = Mapping[Any, float | None]
+"""A gauge's values, by the tuple of its labels' values. None leaves the series out."""
+
+
+def gauges(values: Mapping[str, Samples | float | None]) -> Iterator[GaugeMetricFamily]:
+    """Yield Prometheus gauges from their samples, by name; one without labels has a plain value."""
+    for name, samples in values.items():
+        metric = METRIC_BY_NAME[name]
+        family = GaugeMetricFamily(metric.full_name, metric.text, labels=metric.labels)
+        series = samples if isinstance(samples, Mapping) else {(): samples}
+        for labels, value in series.items():
+            if value is not None:
+                family.add_metric(labels, value)
+        yield family
 
 
 def state_metrics(
@@ -66,37 +73,31 @@ def state_metrics(
     plan, world = report.plan, report.world
     if plan is None or world is None:
         return
-    unmapped = sum(map(_is_unconfigured_secret, plan.conditions))
-    conditions = tuple(c for c in plan.conditions if c.reason not in NOT_CONFIGURED)
-    yield gauge(names.UNMAPPED, ((), unmapped))
-    audit = world.swarm.audit
+    desired, audit = bridge_state.desired, world.swarm.audit
     if audit is not None:
-        yield gauge(names.AUDIT_WRITABLE, ((), not audit.error))
-        yield gauge(names.AUDIT_RECORD, ((), audit.seq))
-    yield from _state_gauges(conditions)
-    yield gauge(names.SECRET_STATE, *(((c.name, c.state, c.reason), 1) for c in conditions))
-    yield gauge(
-        names.SERVICE_STATE,
-        *(
-            ((c.name, service.name, service.state, service.reason), 1)
-            for c in conditions
-            for service in c.services
-        ),
-    )
-    yield gauge(names.ROLLOUT_PHASE, *(((name, r.phase), 1) for name, r in plan.rollouts.items()))
-    yield from _failure_gauges(conditions, plan.rollouts)
-    held = Counter((hold.secret, str(hold.reason)) for hold in plan.holds)
-    yield gauge(names.HOLDS, *held.items())
-    yield from _version_gauges(conditions)
-    yield gauge(
-        names.LAG,
-        *_rotation_lag_samples(bridge_state.desired.instance, world.swarm, conditions, lags),
-    )
-    yield from _lease_gauges(conditions)
-    prechecked = {secret.name for secret in bridge_state.desired.secrets if secret.login_precheck}
-    yield gauge(
-        names.UNCHECKED,
-        *(((c.name,), c.unchecked is not None) for c in conditions if c.name in prechecked),
+        yield from gauges({"audit_writable": not audit.error, "audit_last_record": audit.seq})
+
+    conditions = tuple(c for c in plan.conditions if c.reason not in NOT_CONFIGURED)
+    prechecked = {secret.name for secret in desired.secrets if secret.login_precheck}
+    aged = [c for c in conditions if c.overdue_at is not None]
+    yield from gauges(
+        {
+            "unmapped_secrets": sum(map(_is_unconfigured_secret, plan.conditions)),
+            **_state_samples(conditions, plan.rollouts),
+            "holds": Counter((hold.secret, str(hold.reason)) for hold in plan.holds),
+            "secret_vault_version": {(c.name,): c.vault_version for c in conditions},
+            "secret_running_version": {(c.name,): c.running_version for c in conditions},
+            "secret_created_timestamp_seconds": {(c.name,): c.created for c in conditions},
+            "secret_overdue": {(c.name,): c.overdue for c in aged},
+            "secret_overdue_timestamp_seconds": {(c.name,): c.overdue_at for c in aged},
+            "secret_lag_seconds": dict(
+                _rotation_lag_samples(desired.instance, world.swarm, conditions, lags)
+            ),
+            **_lease_samples(conditions),
+            "credential_unchecked": {
+                (c.name,): c.unchecked is not None for c in conditions if c.name in prechecked
+            },
+        }
     )
 
 
@@ -106,29 +107,24 @@ def _is_unconfigured_secret(condition: Condition) -> bool:
     return not NOT_CONFIGURED.isdisjoint((condition.reason, condition.cause))
 
 
-def _failure_gauges(
+def _state_samples(
     conditions: tuple[Condition, ...], rollouts: Mapping[str, RolloutStatus]
-) -> Iterator[GaugeMetricFamily]:
-    failing = ((c.name, service) for c in conditions for service in c.failing_services)
-    yield gauge(names.SERVICE_FAILING, *((labels, 1) for labels in failing))
-    down = ((secret, service) for service, r in rollouts.items() for secret in r.down_after)
-    yield gauge(names.DOWN_AFTER_UPDATE, *((labels, 1) for labels in down))
-
-
-def _state_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFamily]:
+) -> dict[str, Samples]:
     secrets = Counter(c.state for c in conditions)
     services = Counter(service.state for c in conditions for service in c.services)
-    for metric, counts in ((names.SECRETS, secrets), (names.SERVICES, services)):
-        yield gauge(metric, *(((state,), counts[state]) for state in State))
-
-
-def _version_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFamily]:
-    yield gauge(names.VAULT_VERSION, *(((c.name,), c.vault_version) for c in conditions))
-    yield gauge(names.RUNNING_VERSION, *(((c.name,), c.running_version) for c in conditions))
-    yield gauge(names.CREATED, *(((c.name,), c.created) for c in conditions))
-    aged = [c for c in conditions if c.overdue_at is not None]
-    yield gauge(names.OVERDUE, *(((c.name,), float(c.overdue)) for c in aged))
-    yield gauge(names.OVERDUE_AT, *(((c.name,), c.overdue_at) for c in aged))
+    return {
+        "secrets": {(state,): secrets[state] for state in State},
+        "services": {(state,): services[state] for state in State},
+        "secret_state": {(c.name, c.state, c.reason): 1 for c in conditions},
+        "service_state": {
+            (c.name, s.name, s.state, s.reason): 1 for c in conditions for s in c.services
+        },
+        "rollout_phase": {(name, rollout.phase): 1 for name, rollout in rollouts.items()},
+        "service_failing": {(c.name, name): 1 for c in conditions for name in c.failing_services},
+        "service_down_after_update": {
+            (secret, name): 1 for name, rollout in rollouts.items() for secret in rollout.down_after
+        },
+    }
 
 
 def _rotation_lag_samples(
@@ -152,41 +148,45 @@ def _rotation_lag_samples(
             yield from (((condition.name, stage), took) for stage, took in lag.seconds.items())
 
 
-def _lease_gauges(conditions: tuple[Condition, ...]) -> Iterator[GaugeMetricFamily]:
-    leases = [(c.name, lease) for c in conditions for lease in c.leases]
-    counts = Counter(name for name, _ in leases)
-    yield gauge(names.GENERATIONS, *(((name,), count) for name, count in counts.items()))
-    yield gauge(names.CERTIFICATE_EXPIRES, *_certificate_expiries(conditions))
-    dynamic = [(name, lease) for name, lease in leases if not lease.static]
-    static = [(name, lease) for name, lease in leases if lease.static]
-    for metric, selected, attribute in (
-        (names.LEASE_EXPIRES, dynamic, "lease_expires_at"),
-        (names.MAXIMUM_EXPIRY, dynamic, "max_expiry"),
-        (names.CUSTODY_EXPIRES, dynamic, "custody_expires_at"),
-        (names.STATIC_ROTATION, static, "lease_expires_at"),
-    ):
-        yield gauge(
-            metric,
-            *(((name, str(lease.version)), getattr(lease, attribute)) for name, lease in selected),
-        )
+def _lease_samples(conditions: tuple[Condition, ...]) -> dict[str, Samples]:
+    leases = {(c.name, str(lease.version)): lease for c in conditions for lease in c.leases}
+    dynamic = [(key, lease) for key, lease in leases.items() if not lease.static]
+    return {
+        "generations": {(c.name,): len(c.leases) or None for c in conditions},
+        "certificate_expires_timestamp_seconds": {
+            (c.name,): _certificate_expiry(c) for c in conditions
+        },
+        "lease_expires_timestamp_seconds": {key: each.lease_expires_at for key, each in dynamic},
+        "lease_hard_end_timestamp_seconds": {key: each.max_expiry for key, each in dynamic},
+        "custody_expires_timestamp_seconds": {
+            key: each.custody_expires_at for key, each in dynamic
+        },
+        "static_rotation_timestamp_seconds": {
+            key: each.lease_expires_at for key, each in leases.items() if each.static
+        },
+    }
 
 
 def outage_gauges(outage: Outage) -> Iterator[GaugeMetricFamily]:
-    """Yield the gauges of the credentials' expiry times while the swarm is unreachable."""
-    certificates = {c.secret for c in outage.credentials if not (c.renewed or c.static)}
-    expiries = (((name,), at) for name, at in outage.deadlines.items() if name in certificates)
-    yield gauge(names.CERTIFICATE_EXPIRES, *expiries)
-    dynamic = [credential for credential in outage.credentials if not credential.static]
-    static = [credential for credential in outage.credentials if credential.static]
-    for metric, selected, attribute in (
-        (names.LEASE_EXPIRES, dynamic, "expires"),
-        (names.MAXIMUM_EXPIRY, dynamic, "max_expiry"),
-        (names.CUSTODY_EXPIRES, dynamic, "custody_expires"),
-        (names.STATIC_ROTATION, static, "expires"),
-    ):
-        yield gauge(
-            metric, *(((c.secret, str(c.version)), getattr(c, attribute)) for c in selected)
-        )
+    """Return the gauges of the credentials' expiry times while the swarm is unreachable."""
+    credentials = {(each.secret, str(each.version)): each for each in outage.credentials}
+    dynamic = [(key, each) for key, each in credentials.items() if not each.static]
+    certificates = {each.secret for _, each in dynamic if not each.renewed}
+    return gauges(
+        {
+            "certificate_expires_timestamp_seconds": {
+                (name,): at for name, at in outage.deadlines.items() if name in certificates
+            },
+            "lease_expires_timestamp_seconds": {key: each.expires for key, each in dynamic},
+            "lease_hard_end_timestamp_seconds": {key: each.max_expiry for key, each in dynamic},
+            "custody_expires_timestamp_seconds": {
+                key: each.custody_expires for key, each in dynamic
+            },
+            "static_rotation_timestamp_seconds": {
+                key: each.expires for key, each in credentials.items() if each.static
+            },
+        }
+    )
 
 
 def vault_metrics(bridge_state: BridgeState, report: CycleReport) -> Iterator[GaugeMetricFamily]:
@@ -194,25 +194,25 @@ def vault_metrics(bridge_state: BridgeState, report: CycleReport) -> Iterator[Ga
     if report.world is None:
         return
     view = report.world.vault
-    wanted_period = bridge_state.settings.poll_interval
     period = (report.holder.watch_period if report.holder else 0.0) or None
-    yield gauge(names.VAULT_UP, ((), float(not vault_problem_message(view))))
     answered = (source for source, document in view.paths.items() if document != NOT_READ_YET)
-    oldest = min(map(view.queried_at, answered), default=None)
-    yield gauge(names.OLDEST_ANSWER, ((), oldest))
-    yield gauge(names.WATCH_PERIOD, ((), period))
-    yield gauge(names.WATCH_PERIOD_WANTED, ((), wanted_period or period))
-    yield gauge(names.CREDENTIAL_EXPIRES, ((), report.login_expires_at))
+    yield from gauges(
+        {
+            "vault_up": not vault_problem_message(view),
+            "vault_oldest_answer_timestamp_seconds": min(
+                map(view.queried_at, answered), default=None
+            ),
+            "watch_period_seconds": period,
+            "watch_period_wanted_seconds": bridge_state.settings.poll_interval or period,
+            "credential_expires_timestamp_seconds": report.login_expires_at,
+        }
+    )
 
 
-def _certificate_expiries(
-    conditions: Iterable[Condition],
-) -> Iterator[tuple[tuple[str], float | None]]:
-    """Yield when each certificate in use expires; the newest one if no task has any."""
-    for condition in conditions:
-        # After a change of source, another kind of credential may have the same number.
-        certificates = tuple(lease for lease in condition.leases if lease.serial)
-        if certificates and (lease := replace(condition, leases=certificates).running_lease):
-            yield (condition.name,), lease.max_expiry
-        else:
-            yield (condition.name,), condition.certificate_expires
+def _certificate_expiry(condition: Condition) -> float | None:
+    """Return when a secret's certificate in use expires; the newest one if no task has any."""
+    # After a change of source, another kind of credential may have the same number.
+    certificates = tuple(lease for lease in condition.leases if lease.serial)
+    if certificates and (lease := replace(condition, leases=certificates).running_lease):
+        return lease.max_expiry
+    return condition.certificate_expires

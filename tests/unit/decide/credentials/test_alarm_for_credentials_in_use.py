@@ -20,7 +20,6 @@ from bridge.model.text.times import timestamp
 from bridge.model.versions.documents import RoleDocument, Unknown, Unreadable
 from bridge.model.versions.labels import EXPIRED_OR_REVOKED, ROLL
 from bridge.operate.snapshot_json import read_snapshot, write_snapshot
-from bridge.report.metrics.definitions import HOLDS, MAXIMUM_EXPIRY, UNMAPPED
 from bridge.report.metrics.states import state_metrics
 from bridge.report.status.exits import exit_code
 from bridge.report.status.table import first_expiry_sentence
@@ -72,8 +71,8 @@ def test_a_removed_entry_in_use_has_lease_metrics():
     report = CycleReport(at=NOW, took=0.0, world=in_use(), plan=after_removal(in_use()))
     gauges = state_metrics(SimpleNamespace(desired=REMOVED), report, {})
     samples = {gauge.name: [sample.value for sample in gauge.samples] for gauge in gauges}
-    assert samples[MAXIMUM_EXPIRY.full_name] == [NOW + 900]
-    assert samples[HOLDS.full_name] == samples[UNMAPPED.full_name] == [1]
+    assert samples["vault_bridge_lease_hard_end_timestamp_seconds"] == [NOW + 900]
+    assert samples["vault_bridge_holds"] == samples["vault_bridge_unmapped_secrets"] == [1]
 
 
 def test_only_an_unconfigured_role_in_use_is_read_in_addition():
