@@ -160,7 +160,7 @@ def _max_age_errors(desired: Desired) -> KeyErrors:
     for secret in desired.secrets:
         if secret.max_age and secret.max_age < (secret.lease.rotate_every or 0):
             message = (
-                f"longer than `max_age: {duration_text(secret.max_age)}`, so each generation would"
+                f"longer than `max_age: {duration_text(secret.max_age)}`, so each credential would"
                 " be overdue before it is replaced: shorten this, or give the secret a longer"
                 " `max_age`"
             )

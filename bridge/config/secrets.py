@@ -174,11 +174,11 @@ class Lease(Model):
     """When a leased credential is replaced and the former one revoked."""
 
     rotate_before: Percent | None = None
-    """A new generation is issued when this share of the credential's maximum lifetime is left, as
+    """A new credential is issued when this share of the present one's maximum lifetime is left, as
     in `25%`. Default: a third.
     """
     rotate_every: Duration | None = None
-    """Age at which a generation is replaced."""
+    """Age at which a credential is replaced."""
     rotate_on: RotateOn | None = None
     """A KV path. Each write to it starts a rotation."""
     grace: Duration = default_of(LeaseRules, "grace")
@@ -291,7 +291,7 @@ class Secret(ModelWithRules):
     """One secret, besides where it comes from: see ``secret_model``."""
 
     lease: Lease | None = None
-    """When a new generation is issued and the former one revoked. Not for `kv`."""
+    """When a new credential is issued and the former one revoked. Not for `kv`."""
     precheck: Prechecks | None = None
     """For `kv`, `database` and `static`: the server that must accept each new value before a
     service gets it, as in `postgresql://shop@db:5432/shop`. For `kv`, a list names several.

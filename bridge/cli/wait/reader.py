@@ -112,7 +112,7 @@ class RotationStatusReader:
             if version is None:  # else a status from before the rotation would count as success
                 raise click.UsageError(
                     "Vault does not number the credentials of a role: wait for the path of its"
-                    " `lease.rotate_on`, or give the generation as --version"
+                    " `lease.rotate_on`, or give the version as --version"
                 )
             return WaitGoal(self._path, Version(version, ""), None, until_unused)
         document = self._read_kv_metadata()

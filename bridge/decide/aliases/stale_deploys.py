@@ -367,7 +367,7 @@ def _stale_deploy_message(case: _ServiceSecret, deploy: StaleDeploy) -> str:
     update = "a deploy" if case.service.stack else "an update"
     text = f"{update} at {timestamp(deploy.started)} {effect}"
     if deploy.rolled_back:
-        return f"{text}, and Swarm rolled that release back"
+        return f"{text}, and Swarm rolled that deploy back"
     if deploy.named:
         return text
     repair = "will put" if case.binding.files.adds else "has put"

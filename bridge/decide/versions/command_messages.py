@@ -103,7 +103,7 @@ def describe_retry(name: str, versions: Sequence[SecretVersion], swarm: SwarmVie
         service.name for _, service in updates_held_by_failed_release(versions, swarm)
     ):
         return (
-            f"{name} will be retried. That resumes the unfinished release of {', '.join(resumed)},"
+            f"{name} will be retried. That resumes the unfinished deploy of {', '.join(resumed)},"
             " which `docker service rollback` then no longer undoes."
         )
     if retry_moves_a_service(versions, swarm):
@@ -152,10 +152,10 @@ def _rollback_warnings(
             f"{why}."
         )
     elif version.has_failed:
-        yield f"A service has failed on {version.docker_name}, and it has not proved good since."
+        yield f"A service has failed on {version.docker_name}, and it has not become good since."
     if version.declared_unused_at:
         yield (
-            f"{version.docker_name} has been reported as no longer used since"
+            f"{version.docker_name} has been reported as unused since"
             f" {version.declared_unused_at}: make sure that its value is still valid."
         )
     if version.deletion:

@@ -41,7 +41,7 @@ class VersionName:
         if self.docker_name is None or self.number == HAND_MADE_VERSION:
             return None
         if self.is_generation:
-            return f"generation {self.number}"
+            return f"version {self.number}"
         return f"version {self.number} in Vault"
 
     def __str__(self) -> str:

@@ -174,7 +174,7 @@ HOLDS = _leader_only_metric(
     "reason",
 )
 VAULT_VERSION = _leader_only_metric(
-    "secret_vault_version", "Current version in Vault, or the newest generation.", "secret"
+    "secret_vault_version", "Current version in Vault, or the newest that it has issued.", "secret"
 )
 RUNNING_VERSION = _leader_only_metric(
     "secret_running_version", "Oldest version that a live task has.", "secret"
@@ -212,7 +212,7 @@ ROTATION_LAG = _leader_only_metric(
 # --- leases ---------------------------------------------------------------------------------------
 
 GENERATIONS = _leader_only_metric(
-    "generations", "Generations of a leased secret whose credential is still valid.", "secret"
+    "generations", "Versions of a leased secret whose credential is still valid.", "secret"
 )
 UNCHECKED = _leader_only_metric(
     "credential_unchecked",
@@ -222,7 +222,7 @@ UNCHECKED = _leader_only_metric(
 )
 LEASE_EXPIRES = _leader_only_metric(
     "lease_expires_timestamp_seconds",
-    "When the credential of a generation expires unless it is renewed, in Unix time.",
+    "When the credential of a version expires unless it is renewed, in Unix time.",
     "secret",
     "version",
 )
@@ -239,13 +239,13 @@ CERTIFICATE_EXPIRES = _leader_only_metric(
 )
 MAXIMUM_EXPIRY = _leader_only_metric(
     "lease_hard_end_timestamp_seconds",
-    "When the credential of a generation expires in any case, in Unix time.",
+    "When the credential of a version expires in any case, in Unix time.",
     "secret",
     "version",
 )
 CUSTODY_EXPIRES = _leader_only_metric(
     "custody_expires_timestamp_seconds",
-    "When the custody token of a generation expires unless it is renewed, in Unix time.",
+    "When the custody token of a version expires unless it is renewed, in Unix time.",
     "secret",
     "version",
 )

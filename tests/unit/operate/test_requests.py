@@ -113,7 +113,7 @@ def test_rollback_to_a_doubtful_version_warns() -> None:
         GOOD_ONE | {UNUSED: PATH_CREATED}, _failed(), {FAILED: PATH_CREATED}, GOOD_ONE, GOOD_ONE
     )
     rollback = scene.operator.rollback
-    assert "no longer used since" in rollback("db", 1, "")
+    assert "as unused since" in rollback("db", 1, "")
     assert "set aside for api, and is used there again: task: exit 3" in rollback("db", 2, "")
     assert "has failed on db_v3" in rollback("db", 3, "")
     assert (

@@ -59,11 +59,11 @@ def hold_during_failed_release(rollout: Assessment, binding: Binding) -> Hold | 
         return None
     name = rollout.service.name
     if is_exempt_from(Gate.FAILED_RELEASE, binding):
-        despite = f"that resumes a failed release of {name}"
+        despite = f"that resumes a failed deploy of {name}"
         return expiry_notice(binding, despite) if binding.is_expiring else None
     message = (
-        f"the latest release of {name} has not stayed up, and an update would resume it; the former"
-        f" release still runs {len(release.former)} of {rollout.service.desired_tasks} tasks"
+        f"the latest deploy of {name} has not stayed up, and an update would resume it; the former"
+        f" deploy still runs {len(release.former)} of {rollout.service.desired_tasks} tasks"
     )
     return binding.make_hold(
         Reason.RELEASE_FAILED,

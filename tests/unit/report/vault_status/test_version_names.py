@@ -36,7 +36,7 @@ FORGOTTEN = "the hand-made db_v7"
         (1, "db_old_v1", {}, "db_old_v1 (version 1 in Vault)"),
         (0, "db_v0", {}, "db_v0"),
         (2, "db_v2_k3qz", {}, "db_v2_k3qz (version 2 in Vault)"),
-        (2, "db_v2_k3qz", {"is_generation": True}, "db_v2_k3qz (generation 2)"),
+        (2, "db_v2_k3qz", {"is_generation": True}, "db_v2_k3qz (version 2)"),
     ],
 )
 def test_only_a_plain_name_is_shortened_to_its_number(number, docker_name, traits, text):
