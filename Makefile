@@ -82,7 +82,7 @@ skip-notice:
 		"The tests on a real swarm, which cover most main features, will be skipped: $$why." \
 		"Linters, types and unit tests still run. For the rest, run this as root on Linux."
 
-test: skip-notice needs-test ## Run that, the slower unit tests, chosen simulations, and each main feature once on real servers; about five minutes
+test: skip-notice needs-test ## Run that, the slower unit tests, chosen simulations, and each main feature once on real servers; under five minutes
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts
 	@$(MAKE) --no-print-directory --jobs=4 main-features everyday-tests types $(if $(COVERAGE),house)
 	@echo "All parts of make test have passed."
@@ -196,13 +196,8 @@ $(HASHICORP):
 	@echo "Downloading HashiCorp Vault $(VAULT_VERSION) ..."
 	@micromamba create --quiet --yes --prefix $(abspath $(@D)/..) --channel conda-forge vault$(addprefix ==,$(VAULT_VERSION)) >/dev/null
 
-TOFU := build/tofu/bin/tofu
-$(TOFU):
-	@echo "Downloading OpenTofu and its Vault provider ..."
-	@micromamba create --quiet --yes --prefix $(CURDIR)/build/tofu --channel conda-forge opentofu terraform-provider-vault >/dev/null
-
-# What two tests of docs/how-to/recipes.md need. Without micromamba they are skipped, or fail with CI=true.
-recipe-tools: $(MOTO)/.installed $(if $(shell command -v micromamba),$(HASHICORP) $(TOFU))
+# What a test of docs/how-to/recipes.md needs. Without micromamba it is skipped, or fails with CI=true.
+recipe-tools: $(MOTO)/.installed $(if $(shell command -v micromamba),$(HASHICORP))
 
 ON_VAULT ?= tests/backends tests/contract tests/integration tests/cli
 OWN_VAULT := $(if $(VAULT_VERSION),,$(BRIDGE_TEST_VAULT))

@@ -9,17 +9,14 @@ from typing import Any
 import click
 
 from bridge.cli import cli
-from bridge.cli.help import EXAMPLES
 from bridge.cli.shared import COMMON_OPTIONS
 from bridge.config import json_schema
 from bridge.errors import Exit
-from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, FIELDS
-from bridge.model.swarm.engine_rights import RIGHTS
+from bridge.model.reporting.events import COMMON_FIELDS, EVENTS, FIELDS, Event
 from bridge.report.metrics.definitions import METRICS, Metric
 from bridge.setup.first_config import documented_stack_text
 from docs.man_page import all_commands, man_page
 from docs.pictures import pictures
-from docs.reason_steps import ranks_page, with_steps
 from tests.support.log_schema import log_schema
 
 ROOT = Path(__file__).parents[1]
@@ -36,12 +33,7 @@ def pages() -> dict[Path, str]:
         ROOT / "config/log-line.schema.json": json.dumps(log_schema(), indent=2) + "\n",
         ROOT / "docs/reference/log.md": "\n".join(_log()) + "\n",
         ROOT / "docs/reference/configuration.md": "\n".join(_configuration(schema)) + "\n",
-        ROOT / "docs/reference/reasons.md": with_steps(
-            (ROOT / "docs/reference/reasons.md").read_text()
-        ),
-        ROOT / "docs/design/ranks.md": ranks_page(),
         ROOT / "compose/bridge.yml": documented_stack_text(),
-        ROOT / "docs/reference/engine-calls.md": "\n".join(_engine_calls()) + "\n",
         ROOT / "docs/reference/metrics.md": "\n".join(_metrics()) + "\n",
         ROOT / "docs/reference/commands.md": "\n".join(_commands()) + "\n",
         ROOT / "docs/man/vault-bridge.1": man_page(cli, all_commands(), _MEANINGS),
@@ -60,28 +52,26 @@ def _configuration(schema: Json) -> Iterator[str]:
         "One YAML file: the one that `-c` names, else `$BRIDGE_CONFIG`, else"
         " `/etc/vault-bridge/bridge.yaml`. Unknown keys, keys given twice and wrong types are"
         " refused. All errors are reported at once, each with its line and without its value."
-        " A conflict between two secrets or sections follows once each is valid by itself. Files"
-        " that `*_file` keys name are read again when they are needed. Relative paths start at the"
-        " configuration file's folder."
+        " Files that `*_file` keys name are read again when they are needed. Relative paths start"
+        " at the configuration file's folder."
     )
     yield ""
     yield (
         "Durations need a unit: `500ms`, `10s`, `1m30s`, `24h`, `90d`. Slashes at the ends of"
-        " mounts, paths and namespaces do not matter: Vault lists them as `secret/`. Editors that"
-        " know the YAML language server complete and check the file by its first line,"
-        " `# yaml-language-server: $schema=schema.json`, with the path of"
-        " [schema.json](../../config/schema.json)."
+        " mounts, paths and namespaces do not matter. For editors, there is"
+        " [a JSON Schema](commands.md#vault-bridge-config-schema)."
     )
     yield from _section(schema, schema, (), {})
 
 
 def _section(
-    schema: Json, model: Json, keys: tuple[str, ...], shown: dict[str, Json]
+    schema: Json, model: Json, keys: tuple[str, ...], shown: dict[str, Json], told: str = ""
 ) -> Iterator[str]:
     """Yield a model's table, then the sections of its nested models.
 
     Args:
         shown: The models that have a table already, by heading.
+        told: What the parent's table says of this section, and need not be repeated.
     """
     yield ""
     yield f"## `{_dotted(keys)}`" if keys else "## The top"
@@ -91,24 +81,25 @@ def _section(
             yield f"It has the keys of {_link(heading)}."
             return
     shown[_dotted(keys)] = model
-    yield " ".join(model["description"].split())
-    yield ""
+    if model["description"] != told:
+        yield " ".join(model["description"].split())
+        yield ""
     yield "| key | what it takes | default | meaning |"
     yield "| --- | --- | --- | --- |"
-    below: list[tuple[tuple[str, ...], Json]] = []
+    below: list[tuple[tuple[str, ...], Json, str]] = []
     for key, field in model["properties"].items():
         if key == "method" and "const" in field:
             continue  # the heading names it
         child_keys = (*keys, key)
         takes, models = _describe_type(schema, field, child_keys)
-        below += models
         default = f"`{_text(field['default'])}`" if "default" in field else "-"
         if key in model.get("required", ()):
             default = "required"
         meaning = field.get("description") or (models[0][1]["description"] if models else "")
         yield f"| `{key}` | {takes} | {default} | {' '.join(meaning.split())} |"
-    for child_keys, child in below:
-        yield from _section(schema, child, child_keys, shown)
+        below += [(at, child, meaning) for at, child in models]
+    for child_keys, child, meaning in below:
+        yield from _section(schema, child, child_keys, shown, meaning)
 
 
 def _link(heading: str) -> str:
@@ -184,14 +175,8 @@ def _metrics() -> Iterator[str]:
     )
     yield ""
     yield (
-        "In OpenMetrics format, which Prometheus asks for, lags, and the durations and outcomes of"
-        " rolls, have exemplars. Their label `rotation` names the rotation that was measured last,"
-        " as in [the log](log.md)."
-    )
-    yield ""
-    yield (
         "Labels have few values: names from the configuration, states and reasons, and the numbers"
-        " of generations whose credential is valid. What you remove from the configuration"
+        " of versions whose credential is valid. What you remove from the configuration"
         " disappears from the metrics, even while the swarm keeps its versions;"
         " `vault_bridge_unmapped_secrets` counts those."
     )
@@ -216,26 +201,42 @@ def _metric_table(title: str, metrics: Sequence[Metric]) -> Iterator[str]:
         yield f"| `{metric.full_name}` | {metric.kind} | {labels} | {metric.text} |"
 
 
-# --- the engine calls -----------------------------------------------------------------------------
+# --- the log --------------------------------------------------------------------------------------
 
+_MILESTONES = (
+    Event.MIRRORED,
+    Event.MINTED,
+    Event.ROLLING,
+    Event.GOOD,
+    Event.ALIAS_SWITCHED,
+    Event.UNUSED,
+    Event.CREDENTIAL_ENDED,
+    Event.REQUEST_DONE,
+    Event.AUDIT,
+    Event.GUARD_ALLOWED,
+)
+"""The events that follow a rotation, or that other pages name."""
 
-def _engine_calls() -> Iterator[str]:
-    yield _GENERATED
-    yield "# Calls of the engine"
-    yield ""
-    yield (
-        "These are all the calls of Docker's API that the bridge makes, and"
-        " [the guard](../explanation/guard.md) refuses any other. Each path begins with the API"
-        " version, `/v1.41` or a newer one; `GET /version` may go without. Queries are shown as"
-        " they are encoded, as regular expressions, and a call has no other. Ids are whole ones."
-    )
-    yield ""
-    yield "| call | query | needed to |"
-    yield "| --- | --- | --- |"
-    for right in RIGHTS:
-        query = f"`{right.query}`" if right.query else "-"
-        off = "*Optional, not through the guard:* " if right.optional else ""
-        yield f"| `{right}` | {query} | {off}{right.why} |"
+_ALARMS = (
+    Event.ROLLING_BACK,
+    Event.SET_ASIDE,
+    Event.HELD,
+    Event.REFUSED,
+    Event.FAILED,
+    Event.OVERDUE,
+    Event.STALE_DEPLOY,
+    Event.RELEASE_ROLLED_BACK,
+    Event.CONFIGURATION_REJECTED,
+    Event.SWARM_UNREACHABLE,
+    Event.CYCLE_FAILED,
+    Event.VAULT_THROTTLED,
+    Event.REQUEST_REFUSED,
+    Event.STATUS_WRITE_FAILED,
+    Event.NOTIFICATION_FAILED,
+    Event.AUDIT_UNWRITABLE,
+    Event.AUDIT_GAP,
+    Event.GUARD_REFUSED,
+)
 
 
 def _log() -> Iterator[str]:
@@ -246,7 +247,6 @@ def _log() -> Iterator[str]:
         "One line for each fact, on stderr: JSON, or text on a terminal."
         " `--log-format json|text` or `$BRIDGE_LOG_FORMAT` chooses, and `--log-level"
         " debug|info|warning|error` or `$BRIDGE_LOG_LEVEL` omits lines below a level."
-        " [log-line.schema.json](../../config/log-line.schema.json) is the JSON Schema of a line."
         " No line contains a value, a lease id or an accessor."
     )
     yield ""
@@ -262,9 +262,8 @@ def _log() -> Iterator[str]:
         "`rotation` names one version of one secret on its way from Vault to every service, such as"
         " `shop_db@7-k3qz`: the secret, the version, and a suffix that differs for another source,"
         " another instance, or a path that was deleted and written again. The log, the status page,"
-        " the metrics and the evidence use the same name. A roll back belongs to the rotation of"
-        " the version that the service leaves. What happens to a former credential belongs to the"
-        " rotation that brought it."
+        " the metrics and the evidence use the same name. What happens to a former credential"
+        " belongs to the rotation that brought it."
     )
     yield ""
     yield "```sh"
@@ -281,15 +280,16 @@ def _log() -> Iterator[str]:
     yield ""
     yield "## Events"
     yield ""
-    usual = "`secret`, `version`, `rotation`, `reason`, `message`"
-    yield f'In the last column, "standard" stands for {usual}.'
+    yield (
+        "These events follow a rotation, or are worth an alert."
+        " [The JSON Schema of a line](../../config/log-line.schema.json) describes all events,"
+        " with the fields that each always has."
+    )
     yield ""
-    yield "| event | level | what happened | always has |"
-    yield "| --- | --- | --- | --- |"
-    for event, definition in EVENTS.items():
-        fields = ", ".join(f"`{name}`" for name in definition.has) or "-"
-        has = "standard" if fields == usual else fields
-        yield f"| `{event}` | {definition.level} | {definition.meaning} | {has} |"
+    yield "| event | level | what happened |"
+    yield "| --- | --- | --- |"
+    for event in (*_MILESTONES, *_ALARMS):
+        yield f"| `{event}` | {EVENTS[event].level} | {EVENTS[event].meaning} |"
 
 
 # --- the commands ---------------------------------------------------------------------------------
@@ -303,7 +303,7 @@ def _commands() -> Iterator[str]:
         "`vault-bridge`, or `python -m bridge`. Every command takes these options, before or after"
         " its name; where one is given twice, the last one counts. `vault-bridge --version` prints"
         " the version, the revision if the build knew it, and the versions of Docker and Vault that"
-        " it works with. `man vault-bridge` shows this page where the manual page is installed."
+        " it works with. Each command's `--help` has examples, as has `man vault-bridge`."
     )
     yield ""
     yield from _option_table(_option_rows(COMMON_OPTIONS))
@@ -317,12 +317,12 @@ def _commands() -> Iterator[str]:
         "If no bridge has carried out an operator's command yet, a later one for the same secret"
         " replaces it where the two contradict each other, and reports that."
     )
+    yield ""
     shown: dict[str, dict[str, str]] = {}
     commands = all_commands()
     # `database leave` takes the options of `database setup`, so it comes second.
     for name in sorted(commands, key=lambda name: name.replace(" leave", " setup leave")):
         command = commands[name]
-        yield ""
         yield f"## `vault-bridge {name}`"
         yield ""
         # Click keeps the first help option that it makes, so it needs the group's names for it.
@@ -334,11 +334,6 @@ def _commands() -> Iterator[str]:
         rows = _option_rows([option for option in command.params if option not in COMMON_OPTIONS])
         yield from _own_options(rows, shown)
         shown[name] = rows
-        yield "```sh"
-        for purpose, line in EXAMPLES[name].items():
-            yield from (f"# {purpose}", line)
-        yield "```"
-    yield ""
     yield "## Exit codes"
     yield ""
     yield "If several apply, the highest is used."

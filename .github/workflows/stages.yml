@@ -39,7 +39,7 @@ jobs:
         with:
           fetch-depth: 0  # a test runs the code of an earlier release
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v3  # for HashiCorp Vault and OpenTofu
+      - uses: mamba-org/setup-micromamba@v3  # for HashiCorp Vault
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none

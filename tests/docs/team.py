@@ -20,6 +20,7 @@ from tests.docs.hand_rotated import (
 from tests.docs.pages import blocks, for_a_test, script_of, sections, steps, yaml_blocks
 from tests.docs.printed import assert_shows_the_examples
 from tests.docs.stack_site import DATABASE, LEAVE
+from tests.support import pem
 from tests.support.company import MOUNT
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE
@@ -64,8 +65,10 @@ class Team:
         site.sh = self.sh
         (self.example,) = yaml_blocks(sections(PAGE)[""])
         self.stack = self._runnable(self.example)
+        blocks_of = {"tls_cert_v4": pem.OLD.cert, "tls_key_v4": pem.OLD.key}
         for name in self.stack["secrets"]:
-            self.swarm.create_secret(name, f"{self.canary}-{name}\n".encode())
+            value = f"{self.canary}-{name}\n{blocks_of.get(name, '')}"
+            self.swarm.create_secret(name, value.encode())
         self.deploy()
 
     def sh(self, script, code=0):
@@ -156,9 +159,6 @@ class Team:
         assert proposed == yaml.safe_load(for_the_company(ENTRIES))
         for line in example_of(NAME_ALIASES, "diff").splitlines():
             assert not line.startswith("+") or line[1:] in output
-        entries = self.entries_file()
-        joined = for_the_company(example_of(CONVERT, "diff"))
-        entries.write_text(patched(entries.read_text(), joined))
         self.site.manager.edit("bridge.yaml", "\nrollout:\n", f"\n{KINDS}")
         self.done.append("kind: job")
 
@@ -170,7 +170,6 @@ class Team:
         self.done += ["vault-bridge adopt", "`adopt", *_LOGIN_STEPS]
         assert_shows_the_example(hand_rotated.adopt(self.site), ADOPT)
         self.settle(3)  # for the forgotten service
-        assert "shop_api: it has the hand-made tls_cert_v4" in self.sh("vault-bridge status", 3)
         assert self.task_ids() == tasks
 
     def rotate(self, value):
@@ -193,11 +192,13 @@ class Team:
         assert key.strip() == f"{self.canary}-api_key_v3"
 
     def replace_the_certificate(self):
-        self.sh("echo new-cert > tls.crt; echo new-key > tls.key")
+        files = {"tls.crt": f"new-cert\n{pem.NEW.cert}", "tls.key": f"new-key\n{pem.NEW.key}"}
+        for name, content in files.items():
+            (self.site.manager.home / name).write_text(content)
         step = "Replace the certificate"
         assert_shows_the_example(self.as_security_team(script_of(PAGE, step)), step)
-        assert self.site.file("tls.crt").strip() == "new-cert"
-        assert self.site.file("tls.key").strip() == "new-key"
+        for name, content in files.items():
+            assert self.site.file(name).strip() == content.strip()
 
     def take_a_secret_away_and_remove_a_service(self):
         self.stack["services"]["pay"]["secrets"].remove("db_password_v2")

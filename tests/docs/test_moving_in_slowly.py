@@ -4,12 +4,13 @@ import json
 import time
 
 import pytest
+import yaml
 
 from tests.docs import hand_rotated
-from tests.docs.diffs import patched
 from tests.docs.hand_rotated import CONVERT, COPY, KINDS, PAGE
 from tests.docs.stack_site import site
-from tests.docs.team import Team, example_of, for_the_company
+from tests.docs.team import Team
+from tests.support import pem
 from tests.support.company import Company
 from tests.support.processes import eventually
 
@@ -33,7 +34,7 @@ def read_later(team):
     for service, targets in FILES.items():
         for target in targets:
             (value,) = set(team.swarm.read(service, target))
-            values.append(value.strip().removeprefix(f"{team.canary}-"))
+            values.append(value.splitlines()[0].removeprefix(f"{team.canary}-"))
     return " ".join(values)
 
 
@@ -41,6 +42,23 @@ def status_of(team, name, code):
     status = team.sh(f"vault-bridge status {name} --json 2>/dev/null", code)
     (secret,) = json.loads(status)["secrets"]
     return secret
+
+
+def copy_with_one_entry_for_the_pair(team):
+    """Follow steps 1 and 2, but give the certificate and its key one entry with two files."""
+    hand_rotated.install(team.site)
+    team.site.follow(PAGE, CONVERT)
+    entries = yaml.safe_load(team.entries_file().read_text())
+    mount = entries["secrets"].pop("tls_cert")["kv"]["mount"]
+    del entries["secrets"]["tls_key"]
+    entries["secrets"]["tls"] = {
+        "kv": {"mount": mount, "path": "shop/tls"},
+        "files": {"cert": {"field": "cert"}, "key": {"field": "key"}},
+        "alias": True,
+    }
+    team.entries_file().write_text(yaml.safe_dump(entries))
+    team.site.manager.edit("bridge.yaml", "\nrollout:\n", f"\n{KINDS}")
+    team.site.follow(PAGE, COPY)
 
 
 def test_each_task_reads_what_the_page_says_after_each_step(site):
@@ -67,11 +85,15 @@ def test_each_task_reads_what_the_page_says_after_each_step(site):
 
 def test_a_certificate_that_is_renewed_before_step_4_holds_the_secret(site):
     team = Team(site(1, company=Company))
-    team.move_in()
+    copy_with_one_entry_for_the_pair(team)
+    assert "tls has several files" in " ".join(hand_rotated.adopt(team.site).split())
+    team.settle(3)  # for the forgotten service
     tls = status_of(team, "tls", 0)
     assert (tls["state"], tls["reason"]) == ("Synced", "HandMadeInUse")
 
-    team.sh("vault kv put secret/shop/tls cert=new-cert key=new-key")
+    for name, content in {"new.crt": pem.NEW.cert, "new.key": pem.NEW.key}.items():
+        (team.site.manager.home / name).write_text(content)
+    team.sh("vault kv put secret/shop/tls cert=@new.crt key=@new.key")
     team.sh("vault-bridge resume api_key --wait")
     team.sh("vault-bridge sync; vault-bridge plan")
     assert "shop_api" in team.sh("vault-bridge check")
@@ -92,7 +114,7 @@ def test_a_certificate_that_is_renewed_before_step_4_holds_the_secret(site):
     team.deploy()
     team.settle()
     team.as_security_team("vault-bridge wait secret/shop/tls")
-    assert team.site.file("tls.crt") == "new-cert"
+    assert team.site.file("tls.crt").strip() == pem.NEW.cert.strip()
 
 
 def test_a_manual_rollback_after_step_4_stays(site):
@@ -115,12 +137,7 @@ def test_a_pair_with_the_aliases_names_announces_its_restart(site, is_postponed)
     team.deploy()
     for name in ("tls_cert_v4", "tls_key_v4"):
         team.sh(f"docker secret rm {name}")
-    hand_rotated.install(team.site)
-    team.site.follow(PAGE, CONVERT)
-    entries = team.entries_file()
-    entries.write_text(patched(entries.read_text(), for_the_company(example_of(CONVERT, "diff"))))
-    team.site.manager.edit("bridge.yaml", "\nrollout:\n", f"\n{KINDS}")
-    team.site.follow(PAGE, COPY)
+    copy_with_one_entry_for_the_pair(team)
     team.sh("vault-bridge policy --commands | sh")
     tasks, certificate = team.task_ids(), team.site.file("tls.crt")
     assert "restarts shop_api" in " ".join(team.sh("vault-bridge adopt --dry-run").split())

@@ -8,12 +8,9 @@ from tests.support.lab import ROOT
 _PAGE = (ROOT / "docs/reference/reasons.md").read_text()
 
 
-def test_every_reason_is_documented_once_with_what_to_do() -> None:
-    action, no_action = _PAGE.split("\n## No action needed\n")
-    rows = re.findall(r"^\| `(\w+)` \| .+ \| (.+) \|$", action, re.MULTILINE)
-    others = re.findall(r"^\| `(\w+)` \| [^|]+ \|$", no_action, re.MULTILINE)
-    assert sorted([name for name, _ in rows] + others) == sorted(Reason)
-    assert [name for name, what_to_do in rows if what_to_do == "nothing"] == []
+def test_every_reason_is_documented_once() -> None:
+    names = re.findall(r"^\| `(\w+)` \| [^|]+ \|$", _PAGE, re.MULTILINE)
+    assert sorted(names) == sorted(Reason)
 
 
 def test_every_reason_is_in_the_section_of_its_owner() -> None:

@@ -2,7 +2,6 @@
 
 import os
 import re
-import shutil
 from pathlib import Path
 
 import pytest
@@ -11,7 +10,7 @@ import yaml
 from bridge.encode.yaml import escape_dollars
 from bridge.setup.stack_edit import EXPORT_SCRIPT
 from tests.docs.pages import blocks, commands_and_edits, instead, sections, yaml_blocks
-from tests.docs.reader import LOGIN, new_reader, reader
+from tests.docs.reader import new_reader, reader
 from tests.support.lab import ROOT
 from tests.support.moto import MOTO, Moto
 from tests.support.processes import eventually
@@ -22,9 +21,7 @@ pytestmark = pytest.mark.delivery
 
 RECIPES = sections("docs/how-to/recipes.md")
 HASHICORP = ROOT / ".hashicorp/bin/vault"
-TOFU = ROOT / "build/tofu"
 
-_LOGIN_FILES = ("role_id", "secret_id")
 _OFFLINE = {
     "image: busybox": "image: busybox:local\n    deploy: {endpoint_mode: dnsrr,"
     " update_config: {monitor: 1s}}",
@@ -122,32 +119,6 @@ def test_one_secret_from_another_namespace(reader):
     eventually(lambda: reader.vault.takes_writes("team/kv"))
     reader.sh("".join(commands_and_edits(RECIPES["One secret from another namespace"])))
     assert reader.swarm.secret_names() == {"session_key_v1", "reports_key_v1"}
-
-
-def test_opentofu_writes_what_the_bridges_script_writes(new_reader, tmp_path):
-    require(TOFU / "bin/tofu")
-    reader = new_reader()
-    # With a mirror as its only source, OpenTofu asks no registry.
-    (providers,) = (TOFU / "plugins").iterdir()
-    mirror = tmp_path / "mirror"
-    shutil.copytree(providers, mirror / "registry.opentofu.org")
-    source = f'provider_installation {{\n filesystem_mirror {{ path = "{mirror}" }}\n}}\n'
-    (tmp_path / ".tofurc").write_text(source)
-    (tmp_path / "tools/tofu").symlink_to(TOFU / "bin/tofu")
-    script = "".join(blocks(RECIPES["The policy and role with OpenTofu"]))
-    as_files = {f"| docker secret create vault_{name} -": f"> {name}" for name in _LOGIN_FILES}
-    reader.sh(instead(script, {"tofu apply": "tofu apply -auto-approve", **as_files}))
-
-    def granted():
-        paths = "auth/approle/role/swarm-bridge", "sys/policies/acl/swarm-bridge"
-        role, policy = map(reader.vault.get, paths)
-        return role, policy["policy"].strip()
-
-    by_opentofu = granted()
-    assert (tmp_path / "secret_id").read_text() not in (tmp_path / "terraform.tfstate").read_text()
-    reader.vault.call("DELETE", "auth/approle/role/swarm-bridge")
-    reader.sh(LOGIN)
-    assert granted() == by_opentofu
 
 
 def test_a_scheduled_job_writes_a_new_value_and_waits(reader):

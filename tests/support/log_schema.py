@@ -37,10 +37,10 @@ def log_schema() -> Json:
         "additionalProperties": False,
         "allOf": [
             {
+                "description": f"{event} ({definition.level}): {definition.meaning}",
                 "if": {"properties": {"event": {"const": str(event)}}},
                 "then": {"required": list(definition.has)},
             }
             for event, definition in EVENTS.items()
-            if definition.has
         ],
     }

@@ -1,4 +1,4 @@
-"""The table that decides which finding a status shows. ``make docs`` prints it in the reference.
+"""The table that decides which finding a status shows.
 
 The first part chooses among the findings on one service. Each service's choice then competes with
 the findings on the whole secret, in the second part. Within a rank, the first finding wins.

@@ -1,7 +1,7 @@
 """The log's events and the fields of each.
 
 ``docs/reference/log.md`` and the JSON Schema of a log line are generated from these tables. Users
-search and alert on these names, so they are a public contract.
+search and alert on these names, so rename none without need.
 """
 
 from collections.abc import Mapping
@@ -196,7 +196,7 @@ EVENTS: Mapping[Event, EventDefinition] = {
         "a service got or lost a version without the bridge; only as an act of a record. `rotation`"
         " is that of the newest version in use; `unused` means that no service has the secret now",
     ),
-    Event.CONVERGED: EventDefinition("info", "one service has converged on a version", _VERSION),
+    Event.CONVERGED: EventDefinition("info", "all tasks of one service have a version", _VERSION),
     Event.GOOD: EventDefinition(
         "info", "every service runs a version, and has stayed up on it", _VERSION
     ),
@@ -455,7 +455,7 @@ EVIDENCE_ONLY_EVENTS = frozenset(event for event, about in EVENTS.items() if abo
 FIELDS: Mapping[str, tuple[str, str]] = {
     "timestamp": ("time", "when, in UTC, RFC 3339"),
     "level": ("level", "`debug`, `info`, `warning` or `error`"),
-    "event": ("event", "what happened: a name from the table below"),
+    "event": ("event", "what happened: the name of an event"),
     "instance": ("text", "`instance` of the configuration"),
     "bridge": ("text", "host of the bridge that wrote the line: `$BRIDGE_HOST`, or its own name"),
     "rotation": (
@@ -464,7 +464,7 @@ FIELDS: Mapping[str, tuple[str, str]] = {
     ),
     "secret": ("text", "name of the secret in the configuration"),
     "service": ("text", "name of the service"),
-    "version": ("number", "version in Vault, or number of the generation"),
+    "version": ("number", "version in Vault, or number of an issued credential"),
     "former": ("number", "the version that a service leaves"),
     "docker_secret": ("text", "name of the Docker secret"),
     "reason": ("reason", "why: one of [Reasons](reasons.md)"),

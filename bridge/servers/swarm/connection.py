@@ -267,7 +267,7 @@ class Connection:
         """Raise ``NotGranted`` if an answer shows that the bridge may not send this request."""
         if answer.status_code in _DENIED:
             detail = f"{answer.status_code}: {_error_message(answer)}"
-            hint = "docs/reference/engine-calls.md lists all that the bridge needs there"
+            hint = "allow that call, or use the guard instead: see docs/explanation/guard.md"
             if GUARD_REFUSAL_PREFIX in detail:
                 hint = "the guard needs the bridge's configuration: see docs/explanation/guard.md"
             message = f"{right} is not granted at {self._settings.host} ({detail})"

@@ -132,6 +132,6 @@ def test_a_right_that_is_missing_is_named(tmp_path: Path) -> None:
             with pytest.raises(NotGranted) as raised:
                 CALLS[name](swarm)
             assert message in str(raised.value), name
-            assert "docs/reference/engine-calls.md" in str(raised.value)
+            assert "allow that call, or use the guard" in str(raised.value)
             assert isinstance(raised.value, BridgeError)
     engine.close()
