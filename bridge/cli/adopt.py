@@ -96,9 +96,9 @@ def adopt(
     that replaces them by secrets.
     """
     _refuse_conflicting_options(click.get_current_context().params)
-    if copy or locate:
-        if copy:
-            sys.exit(copy_values(options, names, archives, dry_run=dry_run))
+    if copy:
+        sys.exit(copy_values(options, names, archives, dry_run=dry_run))
+    if locate:
         print_locations(options.load(), names, as_json=options.as_json)
         return
     sys.exit(

@@ -5,7 +5,7 @@ import sys
 import click
 
 from bridge.cli.completion import complete_configured_names
-from bridge.cli.shared import Options, command, parse_time_option
+from bridge.cli.shared import Options, command, parse_time
 from bridge.errors import Exit
 lazy from bridge.cli.evidence_steps import audit_report, print_report
 lazy from bridge.evidence.reader import RecordFilter
@@ -24,13 +24,11 @@ lazy from bridge.evidence.reader import RecordFilter
 @click.option(
     "--since",
     metavar="TIME",
-    callback=parse_time_option,
+    type=parse_time,
     help="Show records from this time on: a date or a time, in UTC where it has no offset, or a"
     " duration back from now, as 7d.",
 )
-@click.option(
-    "--until", metavar="TIME", callback=parse_time_option, help="Show records before this time."
-)
+@click.option("--until", metavar="TIME", type=parse_time, help="Show records before this time.")
 @click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
 @click.option("--report", "as_page", is_flag=True, help="Print a report in Markdown.")
 @click.option(

@@ -10,9 +10,9 @@ lazy from bridge.guard.names import write_names
 lazy from bridge.guard.process import GuardStart, become_guard
 
 
-def _parse_socket_option(_context: click.Context, _option: click.Parameter, value: str) -> Path:
+def _socket_path(value: str) -> Path:
     if not value.startswith("unix:///"):
-        raise click.BadParameter("a Unix socket is needed, as in unix:///run/engine/engine.sock")
+        raise ValueError("a Unix socket is needed, as in unix:///run/engine/engine.sock")
     return Path(value.removeprefix("unix://"))
 
 
@@ -21,14 +21,14 @@ def _parse_socket_option(_context: click.Context, _option: click.Parameter, valu
     "--listen",
     metavar="SOCKET",
     required=True,
-    callback=_parse_socket_option,
+    type=_socket_path,
     help="The socket to create, as unix://PATH. The bridge's `docker.host` names it.",
 )
 @click.option(
     "--engine",
     metavar="SOCKET",
     required=True,
-    callback=_parse_socket_option,
+    type=_socket_path,
     help="The engine's socket, as unix://PATH.",
 )
 @click.option(

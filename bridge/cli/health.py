@@ -35,9 +35,10 @@ DEFAULT = "default"
 
 _KEY = re.compile(r"[A-Za-z_]+:(\s|$)")
 _INSTANCE_LINE = re.compile(
-    r"instance:[ ]+(?:\"([\w.-]+)\"|'([\w.-]+)'|([A-Za-z][\w.-]*))[ ]*(?:[ ]#.*)?"
+    r"""instance:[ ]+(["']?)"""
+    r"(?P<name>(?!(?i:true|false|yes|no|on|off|null)\b)[A-Za-z][\w.-]*)"
+    r"\1[ ]*(?:[ ]#.*)?"
 )
-_YAML_KEYWORD = re.compile(r"(?i)true|false|yes|no|on|off|null")
 
 
 def _instance_of(options: Options) -> str:
@@ -46,10 +47,10 @@ def _instance_of(options: Options) -> str:
     A container's health check runs every few seconds, and loading the whole file would dominate its
     cost. Nor do errors elsewhere in it matter here, which the running bridge may have rejected.
     """
-    name = None
     with suppress(OSError, ValueError):
-        name = instance_name(decode(read_bytes(options.config)).split("\n"))
-    return name or options.load().desired.instance
+        if name := instance_name(decode(read_bytes(options.config)).split("\n")):
+            return name
+    return options.load().desired.instance
 
 
 def instance_name(lines: Iterable[str]) -> str | None:
@@ -58,16 +59,11 @@ def instance_name(lines: Iterable[str]) -> str | None:
     A parser is needed if any line starts with something other than a plain key, a comment or a list
     item, or if ``instance`` is repeated or not a simple string.
     """
-    names: list[str | None] = []
-    for line in lines:
-        if line[:1] in " #\r\n-":
-            continue
-        if not _KEY.match(line):
-            return None
-        if line.startswith("instance:"):
-            match = _INSTANCE_LINE.fullmatch(line.rstrip())
-            names.append(next(filter(None, match.groups())) if match else None)
-    if not names:
+    top_level = [line.rstrip() for line in lines if line[:1] not in " #\r\n-"]
+    if not all(map(_KEY.match, top_level)):
+        return None
+    written = [line for line in top_level if line.startswith("instance:")]
+    if not written:
         return DEFAULT
-    name = names[0]
-    return name if len(names) == 1 and name and not _YAML_KEYWORD.fullmatch(name) else None
+    match = _INSTANCE_LINE.fullmatch("\n".join(written))
+    return match["name"] if match else None

@@ -26,6 +26,9 @@ _REQUESTS = frozenset(
 _COMMANDS_ON_DEPLOYED_CONFIG = _REQUESTS | {"status", "evidence"}
 """Commands about the running bridge, which an unfinished edit must not affect."""
 
+_COMMANDS_ON_EDITED_CONFIG = frozenset(("check", "plan", "policy", "sync", "adopt", "notify"))
+"""Commands that read the operator's file, even if the stack was deployed with another."""
+
 _WITHOUT_LOGIN = _REQUESTS | {"policy"}
 _OPTIONS_WITHOUT_LOGIN = ("offline", "watch", "locate")
 
@@ -36,18 +39,16 @@ _ENGINE_TIMEOUT = 3
 """Seconds that a command which needs no swarm, such as `wait`, waits for the engine."""
 
 
-def prepare_launched_command(
-    config: str, command: str, arguments: dict[str, object], *, reads_edits: bool
-) -> str:
+def prepare_launched_command(config: str, command: str, arguments: dict[str, object]) -> str:
     """Return the configuration file that a command runs with.
 
     Args:
         arguments: The command's own options.
-        reads_edits: Whether the command is about the operator's file, and not the deployed one.
     """
     if arguments.get("copy"):
         return config  # it keeps the operator's variables, and must come before the deploy
     launcher = Launcher.of(os.environ)
+    reads_edits = command in _COMMANDS_ON_EDITED_CONFIG
     is_about_stack = reads_edits or command in _COMMANDS_ON_DEPLOYED_CONFIG
     if not is_about_stack or arguments.get("own"):
         if command not in _WITHOUT_NOTE:

@@ -41,13 +41,12 @@ def write_atomically(file: Path, data: bytes, mode: int = 0o644) -> None:
     """
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
-        descriptor, name = tempfile.mkstemp(dir=file.parent, prefix=f".{file.name}.")
-        try:
-            with os.fdopen(descriptor, "wb") as stream:
-                stream.write(data)
-                os.fchmod(descriptor, mode)
-            Path(name).replace(file)
-        finally:
-            Path(name).unlink(missing_ok=True)
+        with tempfile.NamedTemporaryFile(
+            dir=file.parent, prefix=f".{file.name}.", delete_on_close=False
+        ) as stream:
+            stream.write(data)
+            os.fchmod(stream.fileno(), mode)
+            stream.close()
+            Path(stream.name).replace(file)
     except OSError as error:
         raise click.UsageError(f"{file}: cannot be written ({error.strerror})") from None

@@ -4,6 +4,7 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import closing
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -75,8 +76,9 @@ def plan(
         raise click.UsageError("--now and --out exclude each other: apply file fields by `sync`")
     if out == STDIO and (options.as_json or form != "text"):
         raise click.UsageError("`--out -` writes to stdout: leave out --json and --format")
-    configuration = options.load(apply_fields=now, warn=True)
-    desired = configuration.desired
+    configuration = options.load(warn=True)
+    desired = replace(configuration.desired, apply_fields=now)
+    configuration = replace(configuration, desired=desired)
     read_vault = partial(read_sources_from_vault, configuration)
     local = None if ask_vault else plan_from_local_snapshot(configuration, read_vault, fresh=True)
     if local:

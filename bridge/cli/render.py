@@ -15,9 +15,9 @@ lazy from bridge.runtime.text_files import read_bytes
 lazy from bridge.setup.render import own_config_override
 
 
-def _parse_compose_version(_context: click.Context, _option: click.Parameter, value: str) -> str:
+def _compose_version(value: str) -> str:
     if value and not re.fullmatch(r"3(\.\d{1,2})?", value):
-        raise click.BadParameter("3 or 3.x is needed, as the stack's file has it")
+        raise ValueError("3 or 3.x is needed, as the stack's file has it")
     return value
 
 
@@ -31,7 +31,7 @@ def _parse_compose_version(_context: click.Context, _option: click.Parameter, va
     "--compose-version",
     metavar="3.x",
     default="",
-    callback=_parse_compose_version,
+    type=_compose_version,
     help="`version`, as the stack's file has it. Default: that of COMPOSE_FILE.",
 )
 @click.option(

@@ -18,12 +18,11 @@ lazy from rich.console import Console
 
 from bridge import encode
 from bridge.cli.help import EXAMPLES
-from bridge.cli.output import say
 from bridge.errors import NeedsLinux
 from bridge.keys.durations import duration
 from bridge.model.reporting.events import Event
 from bridge.runtime import logs
-from bridge.runtime.processes import this_container, this_host, was_started_by_launcher
+from bridge.runtime.processes import this_host, was_started_by_launcher
 from bridge.runtime.system import is_linux
 lazy from bridge.cli.launched import prepare_launched_command
 lazy from bridge.cli.screen import Screen
@@ -35,37 +34,30 @@ lazy from bridge.report.log.brief_lines import brief_formatter
 lazy from bridge.servers.vault import Vault
 
 
-def parse_duration_option(
-    _context: click.Context, _option: click.Parameter, value: str | None
-) -> float | None:
-    """Parse seconds, or a duration as in the configuration; None if the option is not given."""
-    if value is None:
-        return None
+def parse_seconds_or_duration(value: str) -> float:
+    """Parse seconds, or a duration as in the configuration."""
     try:
         return float(value) if re.fullmatch(r"\d+(\.\d+)?", value) else duration(value)
     except ValueError:
-        message = "seconds are needed, or a duration as in 90s or 10m"
-        raise click.BadParameter(message) from None
+        raise ValueError("seconds are needed, or a duration as in 90s or 10m") from None
 
 
-def parse_time_option(
-    _context: click.Context, _option: click.Parameter, value: str | None
-) -> float | None:
-    """Parse a time into seconds since the epoch; None if the option is not given.
+def parse_time(value: str) -> float:
+    """Parse a time into seconds since the epoch.
 
     Accepts a date, which means its midnight, a date with a time, or a duration before now. Without
     an offset it is UTC, like all printed times.
     """
-    if value is None:
-        return None
     with suppress(ValueError):
         return time.time() - duration(value)
     try:
         parsed = datetime.fromisoformat(value.strip())
         return (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).timestamp()
     except ValueError, OverflowError:
-        message = "a date or a time is needed, as 2026-11-01 or 2026-11-01T09:30+01:00, or 7d for"
-        raise click.BadParameter(f"{message} seven days ago") from None
+        raise ValueError(
+            "a date or a time is needed, as 2026-11-01 or 2026-11-01T09:30+01:00, or 7d for seven"
+            " days ago"
+        ) from None
 
 
 def parse_version_or_name(
@@ -74,8 +66,7 @@ def parse_version_or_name(
     """Parse a version number, also as `status` shows it (``v7``), or a Docker secret's name."""
     if value is None:
         return None
-    number = re.fullmatch(r"[vV]?([1-9]\d*)", value, re.ASCII)
-    if number:
+    if number := re.fullmatch(r"[vV]?([1-9]\d*)", value, re.ASCII):
         return int(number[1])
     if re.fullmatch(r"\W*|[vV]?-?[\d.]+", value, re.ASCII):
         raise click.BadParameter("a version's number is needed, as in 7 or v7")
@@ -152,7 +143,6 @@ class Options:
     def load(
         self,
         *,
-        apply_fields: bool = False,
         swarm_only: bool = False,
         warn: bool = False,
         log_ignored: bool = True,
@@ -169,9 +159,7 @@ class Options:
             configuration = load_without_vault(file, os.environ)
         else:
             configuration = load(self.config, os.environ)
-        desired = replace(configuration.desired, apply_fields=apply_fields)
-        configuration = replace(configuration, desired=desired)
-        logs.add_instance_and_bridge_to_logs(desired.instance, this_host())
+        logs.add_instance_and_bridge_to_logs(configuration.desired.instance, this_host())
         warnings = configuration.warnings if warn else ()
         if log_ignored:
             warnings += configuration.ignored_variables
@@ -256,32 +244,20 @@ class Duration(click.Option):
     """An option with seconds, or a duration as in the configuration."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
-        kwargs["show_default"] = "default" in kwargs
-        super().__init__(*args, metavar="DURATION", callback=parse_duration_option, **kwargs)
+        kwargs |= {"type": parse_seconds_or_duration, "show_default": "default" in kwargs}
+        super().__init__(*args, metavar="DURATION", **kwargs)
 
 
 def is_timeout_option_omitted() -> bool:
     """Return whether the running command got no ``--timeout``, and so waits for a rollout's end."""
     context = click.get_current_context(silent=True)
-    source = context.get_parameter_source("timeout") if context else None
-    return source == click.core.ParameterSource.DEFAULT
+    return bool(context and context.get_parameter_source("timeout") is ParameterSource.DEFAULT)
 
 
 _PORTABLE = frozenset(
     ("completion", "config", "database", "evidence", "init", "list", "notify", "policy", "wait")
 )
 """The commands that need only Vault or a file, and so also work on macOS."""
-
-
-_COMMANDS_ON_EDITED_CONFIG = frozenset(("check", "plan", "policy", "sync", "adopt", "notify"))
-"""Commands that read the operator's file, even if the stack was deployed with another."""
-
-
-def _has_deployed_file_instead_of_edit(config: str, arguments: dict[str, Any]) -> bool:
-    """Return whether a command that is meant for an edit runs inside a bridge's task."""
-    if arguments.get("copy"):
-        return False
-    return bool(os.path.ismount(config) and os.environ.get("BRIDGE_HOST") and this_container())
 
 
 class _Command(click.Command):
@@ -307,14 +283,9 @@ class _Command(click.Command):
             raise NeedsLinux(f"`{name}` needs Linux", hint="run it on a swarm manager")
         options: Options = ctx.obj
         logs.configure(level=options.chosen_log_level, form=options.chosen_log_format)
-        reads_edits = name in _COMMANDS_ON_EDITED_CONFIG
         if was_started_by_launcher():
-            config = prepare_launched_command(
-                options.config, str(self.name), ctx.params, reads_edits=reads_edits
-            )
+            config = prepare_launched_command(options.config, str(self.name), ctx.params)
             ctx.obj = replace(options, config=config)
-        elif reads_edits and _has_deployed_file_instead_of_edit(options.config, ctx.params):
-            say("Note: this is the deployed configuration, not an edit on the manager.", err=True)
         return super().invoke(ctx)
 
     def _command_path(self, ctx: click.Context) -> list[str]:

@@ -12,13 +12,8 @@ lazy from bridge.cli.init.steps import initialize
 lazy from bridge.setup.first_config import InitialSecret
 
 
-def _parse_secrets(
-    _context: click.Context, _option: click.Parameter, value: tuple[str, ...]
-) -> tuple[InitialSecret, ...]:
-    try:
-        return tuple(map(InitialSecret.read, value))
-    except ValueError as error:
-        raise click.BadParameter(str(error)) from None
+def _initial_secret(text: str) -> InitialSecret:
+    return InitialSecret.read(text)  # naming it in the option would import it for every command
 
 
 _option_with_empty_default = partial(click.option, default="")
@@ -78,7 +73,7 @@ _option_with_empty_default = partial(click.option, default="")
     "secrets",
     multiple=True,
     metavar="NAME=PATH[:FIELD][@SERVICE,...]",
-    callback=_parse_secrets,
+    type=_initial_secret,
     help="A secret from KV; without FIELD, all fields as JSON. May be repeated.",
 )
 @_option_with_empty_default(
@@ -89,7 +84,7 @@ _option_with_empty_default = partial(click.option, default="")
     "databases",
     multiple=True,
     metavar="NAME=ROLE[@SERVICE,...]",
-    callback=_parse_secrets,
+    type=_initial_secret,
     help="A credential of a dynamic role of the database engine. May be repeated.",
 )
 @_option_with_empty_default(

@@ -8,7 +8,12 @@ import pytest
 from click.testing import CliRunner, Result
 
 from bridge.cli import cli
-from bridge.cli.shared import DEFAULT_CONFIG, Options, parse_duration_option, parse_version_or_name
+from bridge.cli.shared import (
+    DEFAULT_CONFIG,
+    Options,
+    parse_seconds_or_duration,
+    parse_version_or_name,
+)
 from bridge.errors import BridgeError
 from docs.man_page import all_commands
 
@@ -108,7 +113,7 @@ def test_help_lists_own_and_common_options_separately(line: Line, command: str) 
     [("90", 90), ("0", 0), ("1.5", 1.5), ("90s", 90), ("1m30s", 90), ("10 m", 600), ("500ms", 0.5)],
 )
 def test_a_timeout_is_seconds_or_a_duration(written: str, wanted: float) -> None:
-    assert parse_duration_option(*_ANY, written) == pytest.approx(wanted)
+    assert parse_seconds_or_duration(written) == pytest.approx(wanted)
 
 
 @pytest.mark.parametrize("written", ["soon", "-1", "nan", "inf", "1w", ""])
