@@ -31,7 +31,6 @@ from bridge.cli.wait.environment import with_sudo_hint
 from bridge.config import Configuration
 from bridge.config.kv_mounts import kv_mounts
 from bridge.errors import AnswerLost, BridgeError, Exit, VaultRefused
-from bridge.model.configuration.settings import VaultSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason
 from bridge.model.text.times import duration_text
@@ -72,16 +71,15 @@ def apply_to_vault(
     with (
         _open_credential_store(configuration, answers, given) as store,
         environment.suggest_options_on_error(vault, answers),
-        open_vault_setup(
-            configuration, token, store, answers.ca, force=given.force, connection=vault
-        ) as grant,
+        closing(VaultAdminClient(vault, token)) as admin,
     ):
-        warnings = mount_warnings(grant.admin, configuration, existing=given.existing)
+        grant = _pending_setup(admin, configuration, store, answers.ca, force=given.force)
+        warnings = mount_warnings(admin, configuration, existing=given.existing)
         say("\n".join([*grant.preview_lines(), *warnings]), err=True)
         written = write_files()
         if (grant.new or grant.other or grant.missing) and on_terminal() and not given.yes:
             click.confirm("Write this?", abort=True, err=True)
-        grant.carry_out(lambda line: say(line, err=True))
+        grant.carry_out()
         steps = list(_login_summary_and_next_steps(grant, answers, given, configuration, login))
     return written, steps
 
@@ -236,7 +234,7 @@ CredentialStore = FileCredentialStore | SwarmCredentialStore
 """A store for the parts of the bridge's own credential: role id, secret id and CA."""
 
 
-@dataclass(frozen=True, kw_only=True, slots=True)
+@dataclass(kw_only=True, slots=True)
 class PendingVaultSetup:
     """The writes that give the bridge its rights in Vault and its credential.
 
@@ -251,13 +249,32 @@ class PendingVaultSetup:
 
     admin: VaultAdminClient = field(repr=False)
     store: CredentialStore
-    new: tuple[VaultWrite, ...]
-    other: tuple[tuple[VaultWrite, tuple[str, ...]], ...]
-    same: tuple[VaultWrite, ...]
     role: str
-    missing: tuple[str, ...]
-    ca: bytes
-    unreadable: tuple[VaultWrite, ...] = ()
+    missing: tuple[str, ...] = ()
+    ca: bytes = b""
+    new: list[VaultWrite] = field(default_factory=list)
+    unreadable: dict[VaultWrite, VaultRefused] = field(default_factory=dict)
+    other: dict[VaultWrite, tuple[str, ...]] = field(default_factory=dict)
+    same: list[VaultWrite] = field(default_factory=list)
+
+    def compare_with_vault(self, write: VaultWrite) -> None:
+        """Add a policy or role to the new, other or same ones."""
+        try:
+            stored = self.admin.find(write.path)
+        except VaultRefused as error:
+            if error.reason != Reason.PERMISSION_DENIED:
+                raise
+            self.unreadable[write] = error
+            if write.path.startswith("sys/auth/"):
+                # An auth method cannot be written a second time, and the token may well be dead.
+                raise next(iter(self.unreadable.values())) from None
+            stored = None
+        if stored is None:
+            self.new.append(write)
+        elif fields := write.differing_fields(stored):
+            self.other[write] = fields
+        else:
+            self.same.append(write)
 
     def preview_lines(self) -> Iterator[str]:
         """Yield a preview of the writes, without any secret value."""
@@ -266,7 +283,7 @@ class PendingVaultSetup:
                 yield f"Warning: your token may not read {write.path}. If it exists, it is replaced"
             else:
                 yield f"Vault: {write.path}: new"
-        for write, fields in self.other:
+        for write, fields in self.other.items():
             yield f"Vault: {write.path}: another {', '.join(fields)}"
         for write in self.same:
             yield f"Vault: {write.path}: already up to date"
@@ -275,26 +292,27 @@ class PendingVaultSetup:
             state = "new" if part in self.missing else "already exists, and is kept"
             yield f"{self.store.name(part)}: {state}"
 
-    def carry_out(self, log: Callable[[str], None]) -> None:
+    def carry_out(self) -> None:
         """Write each item separately, so that a second run can continue after an error.
 
         Raises ``VaultError``, ``SwarmError`` and ``click.UsageError``, none with a value.
         """
-        for write in (*self.new, *(write for write, _ in self.other)):
+        for write in (*self.new, *self.other):
             self.admin.write(write.path, dict(write.fields))
             if _read_back(self.admin, write):
-                log(f"Vault: {write.path}: written")
+                say(f"Vault: {write.path}: written", err=True)
             else:
-                log(
+                say(
                     f"Warning: {write.path} was sent, but your token may not read it back. If a"
-                    " control group holds that write, Vault lacks it: see `vault-bridge check`"
+                    " control group holds that write, Vault lacks it: see `vault-bridge check`",
+                    err=True,
                 )
         if CA in self.missing:
             self.store.put(CA, self.ca)
-            log(f"{self.store.name(CA)}: written")
+            say(f"{self.store.name(CA)}: written", err=True)
         if ROLE_ID in self.missing:
             self.store.put(ROLE_ID, self.admin.role_id(self.role).encode())
-            log(f"{self.store.name(ROLE_ID)}: written")
+            say(f"{self.store.name(ROLE_ID)}: written", err=True)
         if SECRET_ID in self.missing:
             secret_id = self.admin.new_secret_id(self.role)
             try:
@@ -302,7 +320,7 @@ class PendingVaultSetup:
             except BaseException:
                 self.admin.destroy_secret_id(self.role, secret_id)  # unstored, and may never expire
                 raise
-            log(f"{self.store.name(SECRET_ID)}: written")
+            say(f"{self.store.name(SECRET_ID)}: written", err=True)
 
 
 def _read_back(admin: VaultAdminClient, write: VaultWrite) -> bool:
@@ -329,22 +347,19 @@ def _read_back(admin: VaultAdminClient, write: VaultWrite) -> bool:
     )
 
 
-@contextmanager
-def open_vault_setup(
+def _pending_setup(
+    admin: VaultAdminClient,
     configuration: Configuration,
-    token: str,
     store: CredentialStore,
     ca: str,
     *,
     force: bool,
-    connection: VaultSettings,
-) -> Iterator[PendingVaultSetup]:
-    """Compare the wanted policies and roles with Vault's, and yield the pending writes.
+) -> PendingVaultSetup:
+    """Compare the wanted policies and roles with Vault's, and return the pending writes.
 
     Args:
         ca: File on this machine with Vault's private CA; empty if there is none.
         force: Whether to overwrite policies and roles that differ.
-        connection: How this command reaches Vault.
 
     Raises:
         ConflictsWithExisting: Something differs in Vault, or an existing credential belongs to
@@ -353,38 +368,27 @@ def open_vault_setup(
     """
     vault = configuration.settings.vault
     role = login_role_path(vault) if vault.auth.secret_id else ""
-    with closing(VaultAdminClient(connection, token)) as admin:
-        wanted = setup_writes(configuration.desired, vault)
-        new, existing, unreadable = _compare_with_vault(admin, wanted)
-        missing = _credential_parts_to_write(admin, role, store, force=force) if role else ()
-        data = b""
-        if isinstance(store, SwarmCredentialStore) and ca:
-            with unreadable_as_usage_error(ca):
-                data = read_text(ca).encode()
-            missing += () if store.has(CA) else (CA,)
-        grant = PendingVaultSetup(
-            admin=admin,
-            store=store,
-            new=new,
-            other=tuple((write, fields) for write, fields in existing if fields),
-            same=tuple(write for write, fields in existing if not fields),
-            role=role,
-            missing=missing,
-            ca=data,
-            unreadable=unreadable,
-        )
-        if not force:
-            _refuse_to_overwrite(grant)
-        yield grant
+    grant = PendingVaultSetup(admin=admin, store=store, role=role)
+    for write in setup_writes(configuration.desired, vault):
+        grant.compare_with_vault(write)
+    if role:
+        grant.missing = _credential_parts_to_write(admin, role, store, force=force)
+    if isinstance(store, SwarmCredentialStore) and ca:
+        with unreadable_as_usage_error(ca):
+            grant.ca = read_text(ca).encode()
+        grant.missing += () if store.has(CA) else (CA,)
+    if not force:
+        _refuse_to_overwrite(grant)
+    return grant
 
 
 def _refuse_to_overwrite(grant: PendingVaultSetup) -> None:
     """Raise ``ConflictsWithExisting`` if a write may replace the settings of another bridge."""
     if grant.other:
-        paths = (f"{write.path} ({', '.join(fields)})" for write, fields in grant.other)
+        paths = (f"{write.path} ({', '.join(fields)})" for write, fields in grant.other.items())
         conflict = f"Vault has different settings: {'; '.join(paths)}"
     elif grant.unreadable and ROLE_ID in grant.missing and grant.admin.role_id(grant.role):
-        path = grant.unreadable[0].path
+        path = next(iter(grant.unreadable)).path
         conflict = f"{grant.role} exists, and your token may not read {path} to compare it"
     else:
         return
@@ -393,35 +397,6 @@ def _refuse_to_overwrite(grant: PendingVaultSetup) -> None:
         hint="if another bridge uses it, choose another `instance`. Otherwise"
         " overwrite it with --force. Nothing was written",
     )
-
-
-def _compare_with_vault(
-    admin: VaultAdminClient, wanted: tuple[VaultWrite, ...]
-) -> tuple[
-    tuple[VaultWrite, ...], list[tuple[VaultWrite, tuple[str, ...]]], tuple[VaultWrite, ...]
-]:
-    """Return the new writes, the existing ones with their differing fields, and unreadable ones.
-
-    Those that the token may not read count as new too.
-    """
-    new, existing = [], []
-    denials: dict[VaultWrite, VaultRefused] = {}
-    for write in wanted:
-        try:
-            stored = admin.find(write.path)
-        except VaultRefused as error:
-            if error.reason != Reason.PERMISSION_DENIED:
-                raise
-            denials[write] = error
-            if write.path.startswith("sys/auth/"):
-                # An auth method cannot be written a second time, and the token may well be dead.
-                raise next(iter(denials.values())) from None
-            stored = None
-        if stored is None:
-            new.append(write)
-        else:
-            existing.append((write, write.differing_fields(stored)))
-    return tuple(new), existing, tuple(denials)
 
 
 def _credential_parts_to_write(

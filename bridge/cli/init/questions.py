@@ -82,11 +82,7 @@ def _ask(value: str | None, question: str, default: str, choices: tuple[str, ...
 
 
 def collect_answers(given: InitOptions, folder: Path) -> Answers:
-    """Return the answers; ask for missing ones on a terminal.
-
-    Raises ``click.UsageError`` if there is no terminal, and an answer without a default is missing.
-    """
-    given = ask_for_address_and_auth(given)
+    """Return the answers, after ``ask_for_address_and_auth``; ask for the rest on a terminal."""
     # If the options name any secret, prompt neither for the mount nor for more secrets.
     has_secrets = given.secrets or given.databases
     mount = given.mount or (
@@ -106,13 +102,13 @@ def collect_answers(given: InitOptions, folder: Path) -> Answers:
             secrets += (InitialSecret.read(line),)
         except ValueError as error:
             say(str(error), err=True)
-    defaults = Answers(address=given.address)
-    return replace(
-        defaults,
+    defaults = Answers(address="")
+    return Answers(
+        address=given.address,
         namespace=given.namespace,
         method=given.auth,
         auth_mount=given.auth_mount,
-        role=given.role or defaults.role,
+        role=given.role,
         ca=absolute_path_or_empty(given.ca),
         instance=given.instance or defaults.instance,
         stack=given.run_as == STACK,

@@ -64,22 +64,13 @@ class _FailingFiles(FileCredentialStore):
 
 
 def _grant(admin: VaultAdminClient, store: CredentialStore) -> PendingVaultSetup:
-    return PendingVaultSetup(
-        admin=admin,
-        store=store,
-        new=(),
-        other=(),
-        same=(),
-        role="auth/a/role/r",
-        missing=(SECRET_ID,),
-        ca=b"",
-    )
+    return PendingVaultSetup(admin=admin, store=store, role="auth/a/role/r", missing=(SECRET_ID,))
 
 
 def test_secret_id_is_destroyed_if_it_cannot_be_stored() -> None:
     admin = _Admin()
     with pytest.raises(SwarmUnreachable):
-        _grant(admin, _FailingFiles({SECRET_ID: Path("/nowhere")})).carry_out(print)
+        _grant(admin, _FailingFiles({SECRET_ID: Path("/nowhere")})).carry_out()
     assert admin.ended == ["accessor of auth/a/role/r"]
 
 
@@ -95,7 +86,7 @@ def test_lost_answer_destroys_the_secret_id_only_if_it_was_not_stored(created: b
     swarm.trouble = cut
     store = SwarmCredentialStore(cast("Swarm", swarm), {SECRET_ID: "vault_secret_id"})
     with nullcontext() if created else pytest.raises(AnswerLost):
-        _grant(admin, store).carry_out(print)
+        _grant(admin, store).carry_out()
     assert len(swarm.secrets()) == created
     assert bool(admin.ended) != created
 
