@@ -7,7 +7,6 @@ names, so a value is never parsed, and whoever writes Vault cannot set another v
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from importlib.resources import files
-from textwrap import indent
 from typing import Any
 
 from bridge import encode
@@ -16,11 +15,11 @@ from bridge.encode.yaml import escape_dollars, inline
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.swarm.view import group_by_key
 from bridge.setup.credential_variables import is_distinctive
+from bridge.setup.first_config import render_template
 
 Json = Mapping[str, Any]
 
 EXPORT_SCRIPT = (files("bridge.setup") / "templates/export_secrets.sh").read_text()
-_ANCHOR = "export-secrets"
 _SHELL = "/bin/sh"
 _STATIC_SHELL = "/bin/busybox"
 """It is mounted as /bin/sh, through which Docker runs each `--health-cmd`."""
@@ -114,56 +113,32 @@ def describe_edits(services: Iterable[ServiceToEdit]) -> Iterator[str]:
     """Yield the edit of each stack's file, and a command for each service without a stack."""
     for stack, of_stack in sorted(group_by_key((each.stack, each) for each in services).items()):
         if stack:
-            yield "\n".join(_stack_file_lines(stack, of_stack))
+            yield _stack_file_edit(stack, of_stack)
         else:
             yield from (_update_command(service) for service in of_stack)
 
 
-def _stack_file_lines(stack: str, services: Sequence[ServiceToEdit]) -> Iterator[str]:
+def _stack_file_edit(stack: str, services: Sequence[ServiceToEdit]) -> str:
     def listed(command: Iterable[str]) -> str:
         words = (
-            f"*{_ANCHOR}" if word == EXPORT_SCRIPT else inline(escape_dollars(word))
+            "*export-secrets" if word == EXPORT_SCRIPT else inline(escape_dollars(word))
             for word in command
         )
         return f"[{', '.join(words)}]"
 
-    yield f"# Merge this into the file of the stack {stack}. Its `version` must be 3.4 or higher."
-    yield f"x-{_ANCHOR}: &{_ANCHOR} |"
-    yield indent(str(escape_dollars(EXPORT_SCRIPT)).rstrip(), "  ")
-    yield "services:"
-    for service in services:
-        yield f"  {inline(service.spec['Name'].removeprefix(f'{stack}_'))}:"
-        yield f"    # Remove from `environment` or `env_file`: {', '.join(service.secrets)}"
-        if _HIDDEN in (*service.entrypoint, *service.health_check):
-            yield f"    # For {_HIDDEN}, put the word that the file has now. It may have a value."
-        yield f"    entrypoint: {listed(service.entrypoint)}"
-        if service.command:
-            yield f"    command: {listed(service.command)}"
-        if service.health_check:
-            yield "    healthcheck:"
-            yield f"      test: {listed(['CMD', *service.health_check])}"
-        if not service.has_shell:
-            yield "    volumes:"
-            yield f"      - {_STATIC_SHELL}:{_SHELL}:ro"
-        yield from (f"    {line}" for line in _lines_that_keep_data(service.harms))
-        yield "    secrets:"
-        for variable, secret in service.secrets.items():
-            yield f"      - {inline({'source': secret, 'target': variable})}"
-    yield "secrets:"
-    for secret in sorted({secret for each in services for secret in each.secrets.values()}):
-        yield f"  {inline(secret)}: {{external: true}}"
-
-
-def _lines_that_keep_data(harms: Sequence[Harm]) -> Iterator[str]:
-    yield from _comments_on_harms(harms)
-    deploy: dict[str, Any] = {}
-    if STARTS_FIRST in harms:
-        deploy = {key: {"order": "stop-first"} for key in ("update_config", "rollback_config")}
-    if constraints := [harm.constraint for harm in harms if harm.constraint]:
-        deploy["placement"] = {"constraints": constraints}
-    if deploy:
-        yield "deploy:"
-        yield from (f"  {key}: {inline(value)}" for key, value in deploy.items())
+    return render_template(
+        "stack_edit",
+        stack=stack,
+        services=services,
+        secrets=sorted({secret for each in services for secret in each.secrets.values()}),
+        script=escape_dollars(EXPORT_SCRIPT),
+        hidden=_HIDDEN,
+        shell_mount=f"{_STATIC_SHELL}:{_SHELL}:ro",
+        inline=inline,
+        listed=listed,
+        comments_on=_comments_on_harms,
+        starts_first=STARTS_FIRST,
+    ).rstrip()
 
 
 def _comments_on_harms(harms: Sequence[Harm]) -> Iterator[str]:
