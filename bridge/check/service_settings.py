@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from math import ceil, inf
 from typing import Any
 
+from bridge.check.redis import REDIS_GIST, looks_like_redis, redis_warning
 from bridge.decide.rollout.situations.jobs import advice_for_held_job
 from bridge.decide.services.restart_harm import (
     KEEPS_FIRST_VALUE,
@@ -35,7 +36,6 @@ from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import NANO, duration_text
 from bridge.model.versions.source import InvalidatedBy
-from bridge.setup.redis import REDIS_GIST, looks_like_redis, redis_warning, settings_as_in_compose
 
 Json = Mapping[str, Any]
 
@@ -261,8 +261,7 @@ def check_for_redis_server(
         raw: The service as the engine lists it. A guard hides all that the guess rests on.
         image: Its image as the engine inspects it; None if that is not known.
     """
-    settings = settings_as_in_compose(raw["Spec"], image)
-    if service.runs_to_completion or not looks_like_redis(settings):
+    if service.runs_to_completion or not looks_like_redis(raw["Spec"], image):
         return
     taken = [
         secret.name

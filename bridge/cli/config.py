@@ -207,8 +207,8 @@ def _read_running_stack(configuration: Configuration, name: str) -> Stack:
     if is_guarded:
         say(
             "The guard hides images, commands, variables, mounts and secret drivers, so no variable"
-            " is taken, and nothing warns of Redis or of a plugin's secret. Name the stack's"
-            " files, or use the launcher on a manager.",
+            " is taken, and nothing warns of a plugin's secret. Name the stack's files, or use the"
+            " launcher on a manager.",
             err=True,
         )
     return running_stack(services, secrets, configuration.desired, name or None)

@@ -6,7 +6,7 @@ Running services are first described as a stack's file would, so that both give 
 import hashlib
 import re
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from dataclasses import field as made_by
 from functools import partial
@@ -30,7 +30,6 @@ from bridge.model.versions.names import (
 )
 from bridge.setup.convert_variables import NO_STACK
 from bridge.setup.credential_variables import Variable, variables_in_spec
-from bridge.setup.redis import looks_like_redis, redis_warning, settings_as_in_compose
 from bridge.setup.stack_file import Locate, Stack, StackReference, StackSecret, require_resolved
 
 _VERSION = re.compile(r"(?<=[a-zA-Z0-9])[_.-]+[vV]?\d+\Z")
@@ -103,16 +102,7 @@ def convert(
         _add_services(result, stack, {key: names[secret.name] for key, secret in used.items()})
     else:
         _add_older_versions_to_adopt_names(result.secrets, names, used.values())
-    result.notes += _redis_warnings(stack, used)
     return result
-
-
-def _redis_warnings(stack: Stack, converted: Container[str]) -> Iterator[ConfigProblem]:
-    """Yield a warning for each Redis server that takes a converted secret."""
-    for service, locate in stack.redis_servers.items():
-        references = stack.services[service]
-        if keys := dict.fromkeys(entry.key for entry in references if entry.key in converted):
-            yield locate(redis_warning(keys))
 
 
 def _entry_names_by_docker_name(
@@ -395,8 +385,6 @@ def _add_service(stack: Stack, service: Spec, keys: Mapping[str, str]) -> None:
         for reference in _secret_references(service)
         if reference.secret_name in keys
     ]
-    if looks_like_redis(settings_as_in_compose(service)):
-        stack.redis_servers[name] = _problem_factory_for(name)
 
 
 def _file_fields_of_reference(reference: Reference) -> dict[str, str]:
@@ -421,6 +409,17 @@ def _problem_factory_for(name: str) -> Locate:
     return partial(ConfigProblem, name, 0, "")
 
 
+_NOT_EXTERNAL = """\
+Each deploy of a `file:` undoes an adoption.
+The names below are Docker's. SwarmCD gives others: see `docker secret ls`.
+To rotate a secret that is not external, declare it like this and convert again:"""
+
+_NEXT = """\
+Next: correct each `kv`, and include the entries.
+Write the values in use to Vault with `vault-bridge adopt --copy`.
+Extend the policy, and run `vault-bridge adopt` before a bridge reads the entries."""
+
+
 def next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
     """Yield the lines that tell the user what to do with the entries."""
     for keys, why in (
@@ -435,9 +434,7 @@ def next_steps(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
         yield "No service of this stack uses an external secret, or a credential in a variable."
     if result.not_external:
         # Each deploy would write a non-external secret again, so it cannot be an alias.
-        yield "Each deploy of a `file:` undoes an adoption."
-        yield "The names below are Docker's. SwarmCD gives others: see `docker secret ls`."
-        yield "To rotate a secret that is not external, declare it like this and convert again:"
+        yield _NOT_EXTERNAL
         for key in result.not_external:
             yield _external_secret_yaml_line(
                 key, stack.secrets[key].name or f"{stack.name}_{key}", stack
@@ -452,9 +449,7 @@ def _steps_for_entries(result: ConvertedSecrets, stack: Stack) -> Iterator[str]:
             "A service listed in `services` gets its file back after a deploy that takes it away;"
             " with --no-services the stack files decide."
         )
-    yield "Next: correct each `kv`, and include the entries."
-    yield "Write the values in use to Vault with `vault-bridge adopt --copy`."
-    yield "Extend the policy, and run `vault-bridge adopt` before a bridge reads the entries."
+    yield _NEXT
     if result.edits:
         yield "Once `vault-bridge sync` has created the aliases, name them in the stack's file."
         yield "Keep the keys that it has, since a key is the file's default name in the container:"

@@ -10,7 +10,6 @@ from typing import Any
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.runtime.text_files import MIB
 from bridge.setup.credential_variables import Variable
-from bridge.setup.redis import looks_like_redis
 
 Key = tuple[str | int, ...]
 Locate = Callable[[str], ConfigProblem]
@@ -81,7 +80,6 @@ class Stack:
         name, version: The top-level keys; empty where absent.
         notes: Warnings about entries that Docker reads differently than they appear.
         unfollowed: The notes about ``include`` and ``extends``, whose files are not read.
-        redis_servers: The services that seem to be Redis, or a fork of it.
         variables: By service and name.
         is_running: Whether it was read from the swarm, so that its keys are Docker's own names.
     """
@@ -92,7 +90,6 @@ class Stack:
     services: dict[str, list[StackReference]] = field(default_factory=dict)
     notes: list[ConfigProblem] = field(default_factory=list)
     unfollowed: list[ConfigProblem] = field(default_factory=list, kw_only=True)
-    redis_servers: dict[str, Locate] = field(default_factory=dict, kw_only=True)
     variables: dict[tuple[str, str], Variable] = field(default_factory=dict, kw_only=True)
     is_running: bool = field(default=False, kw_only=True)
 
@@ -116,8 +113,6 @@ class Stack:
             settings = file.mapping(definition, at)
             if "extends" in settings:
                 self.unfollowed.append(problem((*at, "extends"), _NOT_FOLLOWED_NOTE))
-            if looks_like_redis(settings):
-                self.redis_servers[service] = partial(problem, at)
             if "env_file" in settings:
                 self.notes.append(problem((*at, "env_file"), _ENV_FILE_NOTE))
             for name, value in file.environment(settings, at).items():

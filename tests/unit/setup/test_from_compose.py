@@ -111,13 +111,10 @@ def test_numeric_fields_and_two_targets_are_converted(convert):
     assert "`gid: www` is left out" in stderr
 
 
-@pytest.mark.parametrize(
-    ("settings", "is_redis"),
-    [("environment: {VALKEY_PASSWORD_FILE: /f}", True), ("environment: 5", False)],
-)
-def test_a_redis_server_is_warned_of(convert, settings, is_redis):
-    _, stderr = convert(using("pw"), f"services: {{api: {{{settings}}}}}")
-    assert ("1.yml:1: services.api: " in stderr) == is_redis
+def test_an_environment_that_lists_no_variables_is_left_out(convert):
+    entries, stderr = convert(using("pw"), "services: {api: {environment: 5}}")
+    assert "pw" in entries
+    assert "services.api.environment: left out" in stderr
 
 
 def test_second_file_is_merged_and_dropped_entries_are_noted(convert):

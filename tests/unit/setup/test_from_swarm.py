@@ -71,14 +71,13 @@ def test_what_bridges_and_plugins_have_is_left_out():
     assert {n.file for n in result.notes} == {"role_id", "token", "db_v1", "theirs_v1", "plugged"}
 
 
-def test_servers_and_a_stacks_file_are_warned_of():
+def test_a_stacks_file_is_warned_of():
     result = converted(
         service("pg", "pw", image="postgres:16@sha256:00"),
-        service("cache", "pw", image="redis:7"),
         service("web", "site_crt_v2", "site_key_v1"),
         pw={"Labels": {STACK_LABEL: "shop"}, "Templating": {"Name": "golang"}},
     )
-    assert {note.file for note in result.notes} == {"cache", "pw"}  # a pair needs no warning
+    assert {note.file for note in result.notes} == {"pw"}  # a pair needs no warning
     assert result.secrets["pw"]["template_driver"] == "golang"
 
 

@@ -27,32 +27,22 @@ def redis_warning(secrets: Iterable[str]) -> str:
     )
 
 
-def settings_as_in_compose(
-    spec: Mapping[str, Any], image: Mapping[str, Any] | None = None
-) -> dict[str, Any]:
-    """Return the settings that the guess needs, from a service's spec and its inspected image."""
+def looks_like_redis(spec: Mapping[str, Any], image: Mapping[str, Any] | None) -> bool:
+    """Return whether a service has the image, command or variables of Redis or a fork.
+
+    Args:
+        image: Its image as the engine inspects it; None if that is not known.
+    """
     container = spec["TaskTemplate"].get("ContainerSpec") or {}
     of_image = (image or {}).get("Config") or {}
-    mounts = [mount.get("Target") for mount in container.get("Mounts") or ()]
-    return {
-        "image": container.get("Image"),
-        "command": " ".join((*(container.get("Command") or ()), *(container.get("Args") or ()))),
-        "environment": [*(container.get("Env") or ()), *(of_image.get("Env") or ())],
-        "volumes": [*mounts, *(of_image.get("Volumes") or ())],
-    }
-
-
-def looks_like_redis(service: Mapping[str, Any]) -> bool:
-    """Return whether a service has the image, command or variables of Redis or a fork."""
-    start = " ".join(str(service.get(key)) for key in ("entrypoint", "command", "environment"))
-    if _IMAGE.search(str(service.get("image"))) or _COMMAND.search(start):
+    variables = [*(container.get("Env") or ()), *(of_image.get("Env") or ())]
+    start = [*(container.get("Command") or ()), *(container.get("Args") or ()), *variables]
+    if _IMAGE.search(container.get("Image", "")) or _COMMAND.search(" ".join(start)):
         return True
-    environment = service.get("environment")
-    if not isinstance(environment, list | dict):
-        return False
-    names = [str(entry).partition("=")[0] for entry in environment]
+    names = [variable.partition("=")[0] for variable in variables]
     # Clients use the same variables, and add an address. That alone rules out no server, since a
     # stack may give all its services one set of variables.
-    if any(map(_ADDRESS_VARIABLE.fullmatch, names)) and not service.get("volumes"):
+    has_volume = container.get("Mounts") or of_image.get("Volumes")
+    if any(map(_ADDRESS_VARIABLE.fullmatch, names)) and not has_volume:
         return False
     return any(map(_VARIABLE.fullmatch, names))
