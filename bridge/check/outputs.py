@@ -10,6 +10,7 @@ from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.notification import Receiver
 from bridge.model.configuration.settings import HttpSettings, Settings, VaultSettings
 from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.model.vault.policy_rule import Rule
 from bridge.observe.vault.requests import PERIOD, read_kv_version_metadata
 from bridge.publish.http_files import Token, UnusableHttpServerFile, server_context
 from bridge.report.policy.rules import signing_rules
@@ -39,11 +40,8 @@ def check_audit(vault: Vault, settings: Settings) -> Iterator[Finding]:
     except VaultError as error:
         yield Finding(Level.WARNING, "audit.transit", str(error), error.exit_code, cause=NO_VAULT)
         return
-    missing = [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]
-    for rule in missing:
-        message = f"the bridge's token may not use {rule.path}" + missing_rules_suffix(rule)
-        yield Finding(Level.ERROR, "audit.transit", message, Exit.HELD)
-    if missing:
+    if missing := [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]:
+        yield from _findings_for_missing_rules("audit.transit", missing)
         return
     try:
         vault.transit.is_valid(audit.transit, "", _NEVER_VALID)
@@ -54,6 +52,12 @@ def check_audit(vault: Vault, settings: Settings) -> Iterator[Finding]:
         yield Finding(Level.ERROR, "audit.transit", message, error.exit_code)
         return
     yield Finding(Level.OK, "audit.transit", f"Vault can sign with {rules[0].path}")
+
+
+def _findings_for_missing_rules(where: str, rules: Iterable[Rule]) -> Iterator[Finding]:
+    for rule in rules:
+        message = f"the bridge's token may not use {rule.path}" + missing_rules_suffix(rule)
+        yield Finding(Level.ERROR, where, message, Exit.HELD)
 
 
 _NEVER_VALID = "vault:v1:MAYCAQECAQE="
@@ -142,15 +146,17 @@ def check_status_can_be_written_to_vault(
     except VaultError as error:
         yield Finding(Level.WARNING, _STATUS_KEY, f"not checked: {error.message}", cause=NO_VAULT)
         return
-    problems = [
-        f"the bridge's token lacks capabilities on {rule.path}" + missing_rules_suffix(rule)
+    missing = [
+        rule
         for rule in rules
         if "root" not in granted[rule.path] and not granted[rule.path] >= set(rule.capabilities)
     ]
-    if not problems and mounted != (status.mount, "kv2"):
-        problems = [f"no KV v2 engine is mounted at {status.mount}/: correct `{_STATUS_KEY}.mount`"]
-    yield from (Finding(Level.ERROR, _STATUS_KEY, problem, Exit.HELD) for problem in problems)
-    if not problems:
+    if missing:
+        yield from _findings_for_missing_rules(_STATUS_KEY, missing)
+    elif mounted != (status.mount, "kv2"):
+        message = f"no KV v2 engine is mounted at {status.mount}/: correct `{_STATUS_KEY}.mount`"
+        yield Finding(Level.ERROR, _STATUS_KEY, message, Exit.HELD)
+    else:
         yield Finding(Level.OK, _STATUS_KEY, f"the bridge may write its status to {folder}")
 
 
@@ -171,11 +177,8 @@ def check_access_to_requests_in_vault(
     except VaultError as error:
         yield Finding(Level.WARNING, _REQUESTS_KEY, f"not checked: {error.message}", cause=NO_VAULT)
         return
-    missing = [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]
-    for rule in missing:
-        message = f"the bridge's token may not read {rule.path}" + missing_rules_suffix(rule)
-        yield Finding(Level.ERROR, _REQUESTS_KEY, message, Exit.HELD)
-    if missing:
+    if missing := [rule for rule in rules if not rule.is_granted_by(granted[rule.path])]:
+        yield from _findings_for_missing_rules(_REQUESTS_KEY, missing)
         return
     try:
         read_kv_version_metadata(vault, path)

@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from bridge.check.contents import check_field_names, check_values
-from bridge.check.folder_lists import check_folder_polling, check_polling
+from bridge.check.folder_lists import check_polling
 from bridge.check.summary import NO_VAULT
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.errors import Exit, NotVault, VaultError, VaultRefused, VaultUnreachable
@@ -82,26 +82,31 @@ def check_vault(
         yield replace(error_of_all, cause=NO_VAULT)
         return None
     yield Finding(Level.OK, "vault", f"{address} answers and accepts the bridge's login")
-    yield from _check_own_token(vault, settings.vault)
+    yield from _until_vault_fails(_check_own_token(vault, settings.vault))
     yield from _check_bridge_login_expiry(vault, settings.vault, now)
     for source, document in view.paths.items():
         if isinstance(document, Unreadable):
             yield _finding_for_unreadable_source(source, document, desired)
-            continue
-        try:
-            yield from kind_of(source).check(vault, source, document, desired, now)
-        except VaultError as error:
-            yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
+        else:
+            findings = kind_of(source).check(vault, source, document, desired, now)
+            yield from _until_vault_fails(findings)
     with_contested = _with_contested_paths(vault, view, desired, now)
     if readers:
         yield from check_values(vault, with_contested, readers, desired, now)
     else:
         yield from check_field_names(vault, view, desired, now)
-    yield from check_folder_polling(units, view)
     yield from check_polling(vault, units, view, desired, settings)
     if needed_lease_rules(desired, settings.vault):
-        yield from check_leases(vault, desired, settings.vault)
+        yield from _until_vault_fails(_check_leases(vault, desired, settings.vault))
     return with_contested
+
+
+def _until_vault_fails(findings: Iterator[Finding]) -> Iterator[Finding]:
+    """Yield the findings of one check. An error of Vault ends it, and is its last finding."""
+    try:
+        yield from findings
+    except VaultError as error:
+        yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
 
 
 def _with_contested_paths(vault: Vault, view: VaultView, desired: Desired, now: float) -> VaultView:
@@ -208,9 +213,6 @@ def _check_own_token(vault: Vault, settings: VaultSettings) -> Iterator[Finding]
         policies = vault.own_token().get("policies") or ()
     except VaultRefused:
         return  # reported by the check of each path
-    except VaultError as error:
-        yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
-        return
     for rule in rules:
         if not rule.is_granted_by(granted[rule.path]):
             message = f"the bridge's token lacks what is needed to {rule.why}"
@@ -279,14 +281,11 @@ def _check_token_file(vault: Vault, settings: VaultSettings, now: float) -> Iter
         yield Finding(Level.WARNING, "vault", f"{message} {remedy}")
 
 
-def check_leases(vault: Vault, desired: Desired, settings: VaultSettings) -> Iterator[Finding]:
+def _check_leases(vault: Vault, desired: Desired, settings: VaultSettings) -> Iterator[Finding]:
     """Report whether the bridge's token may manage leases, and custody tokens can outlive it."""
     try:
         token = vault.own_token()
     except VaultRefused:
-        return
-    except VaultError as error:
-        yield Finding(Level.ERROR, "vault", str(error), Exit.UNREACHABLE)
         return
     if token.get("type") == "batch":
         message = (
@@ -317,9 +316,6 @@ def _check_token_role(vault: Vault, settings: VaultSettings) -> Iterator[Finding
         yield Finding(
             Level.WARNING, where, str(error) + (missing_rules_suffix(rule) if rule else "")
         )
-        return
-    except VaultError as error:
-        yield Finding(Level.ERROR, where, str(error), Exit.UNREACHABLE)
         return
     for fault in token_role_faults(role):
         message = f"{fault}: `{token_role_command(settings)}`"

@@ -3,8 +3,6 @@
 import re
 from collections import Counter
 
-import pytest
-
 from tests.support.lab import Lab
 from tests.support.swarm import IMAGE, SLEEPER
 
@@ -123,22 +121,18 @@ def test_rotate_on_path_needs_no_right_to_its_values(lab: Lab) -> None:
     assert f"{lab.mount}/data/go" not in go
 
 
-def test_folder_is_read_in_one_request_where_granted(lab: Lab) -> None:
-    """Without the optional rule, the paths are read individually and nothing fails."""
+def test_the_rule_to_list_a_folder_is_optional(lab: Lab) -> None:
+    """Without it, the paths are read individually and nothing fails."""
     for name in "abcd":
         lab.secret(name, {}, kv={"path": f"apps/{name}"})
         lab.rotate(f"apps/{name}")
     hcl, policy = lab.cli("policy"), lab.name("policy")
     rule = f'path "{lab.mount}/detailed-metadata/apps/" {{ capabilities = ["list"] }}'
-    granted = {rule: "one request tells of 4 paths", "": "asks for 4 paths one by one"}
-    for line, message in granted.items():
+    assert rule in hcl
+    for line in (rule, ""):
         lab.vault.policy(policy, hcl.replace(rule, line))
         lab.token_file.write_text(lab.vault.make_token(policy, no_default_policy=True))
-        (note,) = [finding for finding in _findings(lab)["vault"] if f"{lab.mount}/: " in finding]
-        if "as only OpenBao does" in note:
-            pytest.skip("this Vault lists no metadata of folders")
-        assert message in note
-        assert (rule in note) == (not line)
+        assert _findings(lab).keys() >= {f"secrets.{name}" for name in "abcd"}
         assert lab.status(code=3).keys() == set("abcd")  # no bridge has mirrored them
 
 

@@ -1,21 +1,14 @@
 """The output of `check` and `policy` for folders that one request can list."""
 
-from typing import cast
-
 import pytest
 
-from bridge.check.folder_lists import check_folder_polling, check_poll_period
+from bridge.check.folder_lists import check_poll_period
 from bridge.model.configuration.auth.token_file import TokenFile
 from bridge.model.configuration.settings import DockerSettings, Settings, VaultSettings
-from bridge.model.reporting.findings import Finding, Level
-from bridge.model.vault.folder import UnbatchedReason
-from bridge.observe.vault.read import read_vault_view
+from bridge.model.reporting.findings import Level
 from bridge.observe.vault.schedule import PollLoad
-from bridge.servers.vault import Vault
 from bridge.sources.kv.source import KvPath
-from bridge.sources.units import ReadUnits
 from tests.support.builders import desired_of, wanted
-from tests.support.fakes import Clock, FakeVault
 from tests.support.policies import policy_hcl
 
 DESIRED = desired_of(
@@ -28,53 +21,6 @@ RULES = [
     'path "kv/detailed-metadata/apps/" { capabilities = ["list"] }',
     'path "kv/detailed-metadata/more/" { capabilities = ["list"] }',
 ]
-
-
-def findings(vault: FakeVault) -> list[Finding]:
-    units = ReadUnits(DESIRED.sources)
-    view = read_vault_view(cast("Vault", vault), units, 0.0)
-    return list(check_folder_polling(units, view))
-
-
-@pytest.fixture
-def vault() -> FakeVault:
-    vault = FakeVault(Clock())
-    for source in DESIRED.sources:
-        vault.write(source.vault_path, "x")
-    return vault
-
-
-def test_listed_folders_are_reported_once_per_mount(vault: FakeVault) -> None:
-    (finding,) = findings(vault)
-    assert (finding.level, finding.where) == (Level.OK, "vault")
-    assert finding.message == "kv/: 2 requests tell of 7 paths, folder by folder"
-
-
-@pytest.mark.parametrize(
-    ("why", "level", "gain"),
-    [
-        (UnbatchedReason.NOT_OFFERED, Level.OK, False),
-        (UnbatchedReason.COSTLIER, Level.OK, False),
-        (UnbatchedReason.NOT_GRANTED, Level.NOTE, True),
-        (UnbatchedReason.NO_ANSWER, Level.NOTE, True),
-    ],
-)
-def test_an_unlisted_folder_is_reported_with_reason_and_possible_saving(
-    vault: FakeVault, why: UnbatchedReason, level: Level, gain: bool
-) -> None:
-    vault.folders.apart = why
-    (finding,) = findings(vault)
-    assert finding.level == level
-    assert finding.code == 0
-    assert f"7 paths one by one, since {why}" in finding.message
-    assert ("2 requests would do" in finding.message) == gain
-    for rule in RULES:
-        assert (rule in finding.message) == (why == UnbatchedReason.NOT_GRANTED)
-
-
-def test_folders_with_unreadable_paths_are_not_reported(vault: FakeVault) -> None:
-    vault.away = True
-    assert not findings(vault)
 
 
 @pytest.mark.parametrize(
