@@ -33,9 +33,10 @@ from bridge.evidence.records import (
     leases_failing_revocation,
     new_request_records,
     records_of_outcome,
+    with_test_of_successor,
 )
 from bridge.model.configuration.settings import AuditSettings
-from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Outcome
 from bridge.model.cycle.plan import Plan, has_writes_besides_renewals, only_keeps_credentials_valid
 from bridge.model.cycle.world import World
@@ -125,6 +126,7 @@ class Auditor:
         self._introduced = self._held = False
         self._is_tail_lost = False
         self._world: World | None = None
+        self._conditions: dict[object, Condition] = {}
         self._unsigned_since: float | None = None
         self._signing_failed = ""
         self._sign_from = -inf
@@ -157,6 +159,7 @@ class Auditor:
         if self._settings is None:
             return plan
         if has_writes_besides_renewals(plan):
+            self._conditions = {condition.name: condition for condition in plan.conditions}
             self._record_leadership()
         # Record each failing revocation once.
         self._stuck_ids.intersection_update(world.swarm.version_by_id)
@@ -195,7 +198,8 @@ class Auditor:
             return
         self._drift.note_own_rollout(outcome)
         for body in records_of_outcome(outcome, self._author, self._world, self._clock()):
-            self._append_to_hash_chain(body)
+            condition = self._conditions.get(body.get("secret"))
+            self._append_to_hash_chain(with_test_of_successor(body, condition))
 
     def finish_cycle(self) -> None:
         """Finish a cycle: sign the chain if that is due, and write a changed head to the swarm."""

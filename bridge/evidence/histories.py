@@ -55,6 +55,8 @@ class RecordedRotation:
         unchanged: Whether services already had content this recent, so that it is no rotation.
         is_first_version: Whether the records show no version that it replaces, so that it is no
             rotation.
+        tested: Whether its KV value counted as tested when a former one became unused; None if no
+            record shows that.
         issued: Whether the bridge had Vault issue it.
         unrevoked: The credentials that it replaces whose revocation failed or is not confirmed.
         docker_names: Its Docker secrets. The hand-made values that Vault lacks share one rotation.
@@ -81,6 +83,7 @@ class RecordedRotation:
     changes: dict[str, list[str]] = field(default_factory=dict)
     unchanged: bool = False
     is_first_version: bool = False
+    tested: bool | None = None
     issued: bool = False
     unrevoked: list[VersionValidity] = field(default_factory=list)
     docker_names: list[str] = field(default_factory=list)
@@ -350,6 +353,7 @@ def _secret_history_from_records(secret: str, records: Sequence[Record]) -> Secr
     newest_by_number: dict[int, RecordedRotation] = {}  # a recreated path repeats numbers
     for record in records:
         _mark_versions_that_reached_services(record, newest_by_number)
+        _mark_successor_as_tested_or_not(record, newest_by_number)
         at, name, version = (
             record_time(record) or 0.0,
             record.get("rotation"),
@@ -389,6 +393,14 @@ def _secret_history_from_records(secret: str, records: Sequence[Record]) -> Secr
         moves=tuple(moves),
         in_use=versions_in_use_after(records),
     )
+
+
+def _mark_successor_as_tested_or_not(
+    record: Record, by_number: Mapping[int, RecordedRotation]
+) -> None:
+    successor = record.get("successor")
+    if isinstance(successor, int) and successor in by_number:
+        by_number[successor].tested = record.get("successor_tested") is True
 
 
 def _mark_versions_that_reached_services(

@@ -13,6 +13,7 @@ from bridge.decide.credentials.orphaned_users import (
     may_revocation_keep_user,
     why_user_survives_revocation,
 )
+from bridge.decide.status.outcome.answer import current_outcome
 from bridge.decide.status.subjects import ActionSubject, subjects_of
 from bridge.model.cycle.actions import (
     Action,
@@ -23,6 +24,7 @@ from bridge.model.cycle.actions import (
     RollService,
     TendGeneration,
 )
+from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan, is_renewal
 from bridge.model.cycle.world import World
@@ -150,6 +152,14 @@ def records_of_outcome(
                 asked_by={"kind": "bridge"},
                 **subject.fields,
             )
+
+
+def with_test_of_successor(body: RecordBody, condition: Condition | None) -> RecordBody:
+    """Add to the record that a KV version is unused whether the one in its place was tested."""
+    outcome = current_outcome(condition) if condition and body["act"] == Event.UNUSED else None
+    if not (outcome and outcome.fields and outcome.has_reached_all_tasks):
+        return body
+    return body | {"successor": outcome.version, "successor_tested": outcome.tested}
 
 
 def failed_revocation_record(

@@ -168,6 +168,7 @@ def _markdown_lines(report: AuditReport) -> Iterator[str]:
     yield _heading("What this does not show")
     yield (
         "That a value was changed where it is used: an application may go on with what it has read."
+        " That a `good` KV value works, unless it is also `tested`: tasks can stay up on a typo."
         " That a former KV value was revoked: its `overlap` ends when the last service left it."
         " Who read a value in Vault: Vault's own audit log has that. Names of operators are those"
         " of their accounts on the machine where they ran the command, or names they declared."
@@ -238,6 +239,8 @@ def _rotation_count_lines(versions: Sequence[RecordedRotation], secrets: set[str
     outcomes = Counter(map(_rollout_result_text, rotations))
     detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
     yield f"- Rotations: {len(rotations)}{f' ({detail})' if detail else ''}."
+    if untested := {rotation.secret for rotation in rotations if rotation.tested is False}:
+        yield f"- Secrets with a rotation to an untested value: {_name_list_text(untested)}."
     if first := sum(rotation.is_first_version for rotation in versions):
         yield f"- First versions, which are no rotations: {first}."
     if unchanged := len(versions) - len(rotations) - first:
@@ -563,7 +566,8 @@ def _rotation_outcome_text(rotation: RecordedRotation) -> str:
     changes = "".join(
         f"; {change} {_name_list_text(set(names))}" for change, names in rotation.changes.items()
     )
-    return f"{result}{after}{_operator_rollback_suffix(rotation)}{changes}"
+    test = {True: "; tested", False: "; untested", None: ""}[rotation.tested]
+    return f"{result}{after}{_operator_rollback_suffix(rotation)}{changes}{test}"
 
 
 def _rollout_result_text(rotation: RecordedRotation) -> str:

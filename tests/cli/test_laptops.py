@@ -48,8 +48,8 @@ def on_a_laptop(lab, *arguments, code=0):
 def test_commands_that_need_only_vault_or_a_file_work(lab):
     first(lab)
     lab.rotate("key", "key")
-    answer = on_a_laptop(lab, "wait", f"{lab.mount}/key", "--until", "unused")
-    assert "test it before you revoke the value of version 1" in answer
+    answer = on_a_laptop(lab, "wait", f"{lab.mount}/key", "--until", "unused", "--assume-tested")
+    assert "Its value of version 1 may be revoked" in answer
     for command in (["list"], ["policy"], ["config", "show"]):
         assert lab.mount in on_a_laptop(lab, "-c", lab.config, *command)
 

@@ -68,7 +68,7 @@ class Shop(Site):
         self.sh(instead(for_a_test(script_of(ADD, "Rename a secret")), {removal: ""}))
         self.wait_for("shop_key")
         self.sh("vault kv put secret/shop/api key=k-456")
-        wait = "vault-bridge wait secret/shop/api --until unused"
+        wait = "vault-bridge wait secret/shop/api --until unused --assume-tested"
         assert removal in self.sh(wait, 3)
         self.sh(removal)
         self.sh(wait)

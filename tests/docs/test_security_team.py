@@ -212,19 +212,19 @@ def test_a_week_after_moving_in(site):
     (rotate,) = blocks(sections(FROM_VAULT)[ROTATE[1]])
     rotate = instead(rotate, {"secret/shop/api": path, "key=@": "value=@"})
     assert re.search(
-        r"before you revoke the value of version 1\b", team.sh(f"printf m-2 > new-key\n{rotate}")
+        r"value of version 1 may be revoked", team.sh(f"printf m-2 > new-key\n{rotate}")
     )
     assert site.file("shop_mail_token") == "m-2"
 
     failure = team.sh(f"printf typo > new-key\n{rotate}", 5)
     (team.folder / "fields.json").write_text('{"value": "m-4"}')
     team.take_advice(failure, "@fields.json")
-    output = team.sh(f"vault-bridge wait {path} --version 4 --until unused")
-    assert re.search(r"before you revoke the value of version 2\b", output)
+    output = team.sh(f"vault-bridge wait {path} --version 4 --until unused --assume-tested")
+    assert re.search(r"value of version 2 may be revoked", output)
 
     replace = instead(leak_page.leak_block("value: write"), {"secret/shop/db": path})
     output = team.sh(f"""echo '{{"value": "m-5"}}' > typed; exec <typed\nfield=value\n{replace}""")
-    assert re.search(r"before you revoke the value of version 4\b", output)
+    assert re.search(r"value of version 4 may be revoked", output)
     assert site.file("shop_mail_token") == "m-5"
 
     _mistype_a_new_secret(team)

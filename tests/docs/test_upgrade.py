@@ -189,7 +189,8 @@ def _assert_that_nothing_new_is_confirmed(site: Site) -> None:
     assert _reason(site, "queue_key") == "KindUnknown"
     assert _reason(site, "tls") == "HandMadeInUse"
     for path in ("queue/key", "web/tls"):
-        assert "may be revoked" not in site.sh(f"vault-bridge wait secret/{path} --until unused", 3)
+        wait = f"vault-bridge wait secret/{path} --until unused --assume-tested"
+        assert "may be revoked" not in site.sh(wait, 3)
     for version in ("queue_key_v1", "tls_cert_v1", "mail_key_v6"):
         assert not _has_label(site, version, "unused")
 
@@ -388,7 +389,7 @@ def test_the_previous_release_is_upgraded_without_a_refused_login(run_directory,
         # A further try would be due once the task has stayed up, and no event says that none comes.
         time.sleep(RECOVERY_PERIOD)
         assert "version 1 may be revoked" in site.sh(
-            "vault-bridge wait secret/slow/key --until unused"
+            "vault-bridge wait secret/slow/key --until unused --assume-tested"
         )
         site.sh("vault-bridge sync", 5)
         assert _reason(site, "db_password") == "RollFailed"

@@ -127,7 +127,7 @@ def test_installation_and_a_restart_of_the_engine(site):
     site.unseal()
 
     site.sh("vault kv put secret/shop/db password=third")
-    site.sh("vault-bridge wait secret/shop/db --until unused")
+    site.sh("vault-bridge wait secret/shop/db --until unused --assume-tested")
     assert site.file("db_password") == "third"
 
 

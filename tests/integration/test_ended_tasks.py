@@ -110,7 +110,7 @@ def test_stops_after_the_bake_keep_the_former_version_in_use(lab, check, keys):
     await_ends(lab, 3)
 
     # A task is up during most of this time.
-    code, output = wait(lab, "--until", "unused", "--timeout", "30s", code=None)
+    code, output = wait(lab, "--until", "unused", "--assume-tested", "--timeout", "30s", code=None)
 
     assert code != 0, output
     lab.swarm.wait_running(lab.name("api"), 1)
@@ -190,7 +190,7 @@ def test_an_engine_restart_does_not_revive_old_crashes(tmp_path, own_swarm, vaul
         eventually(lambda: bridge.lines("state")[-1]["state"] == "Synced", 90)
         # Without a trigger, `wait` has only what the leader has published so far.
         time.sleep(15)
-        wait(lab, "--until", "unused", "--timeout", "3m")
+        wait(lab, "--until", "unused", "--assume-tested", "--timeout", "3m")
         for line in bridge.lines("state")[earlier_lines:]:
             assert line["state"] != "Degraded" or "0 of 1" in line["message"]
 

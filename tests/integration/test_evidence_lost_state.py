@@ -82,7 +82,7 @@ def test_a_standby_that_leads_after_a_clean_up_records_the_loss(lab, shared):
     if not shared:
         page = _assert_loss_is_reported(lab, ["a", "b"], a)
     assert "- Rotations: 2 (2 good)." in page
-    assert page.count(" s) | good |") == 2  # each overlap has ended
+    assert page.count(" s) | good") == 2  # each overlap has ended
 
 
 def test_only_a_leader_that_outlasts_a_clean_up_keeps_the_chain_whole(lab):

@@ -22,7 +22,7 @@ def test_a_worker_is_judged_by_how_it_ran_on_the_former_version(lab):
     lab.rotate("key")
     process = lab.start()
     process.wait_for("good", docker_secret=lab.name("key_v2"))
-    wait(lab, "--instance", lab.name("bridge"), "--until", "unused")
+    wait(lab, "--instance", lab.name("bridge"), "--until", "unused", "--assume-tested")
     assert not process.lines("set_aside")
 
     lab.vault.write(lab.mount, "key", password="hasty")
@@ -50,7 +50,7 @@ def test_a_server_that_exits_with_0_at_each_refusal_confirms_no_typo(lab):
 
     lab.rotate("key")
 
-    output = wait(lab, "--until", "unused", code=Exit.HELD)
+    output = wait(lab, "--until", "unused", "--assume-tested", code=Exit.HELD)
     assert "Do not revoke" in output
     assert line in output
     assert line in " ".join(lab.cli("status", code=Exit.HELD).split())
@@ -61,7 +61,7 @@ def test_a_server_that_exits_with_0_at_each_refusal_confirms_no_typo(lab):
     lab.settings(rollout=rollout | {"services": yaml.safe_load(line)})
     bridge = lab.start()
     bridge.wait_for("good", docker_secret=lab.name("key_v2"))
-    assert "may be revoked" in wait(lab, "--until", "unused")
+    assert "may be revoked" in wait(lab, "--until", "unused", "--assume-tested")
     assert not bridge.lines("rolling")
 
 
@@ -77,7 +77,7 @@ def test_a_timer_proves_a_version_by_one_run_and_is_healthy_during_its_delay(lab
     lab.start()
     wait(lab, "--instance", lab.name("bridge"))
     lab.rotate("key")
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
 
     lab.vault.write(lab.mount, "key", password="poison")
     wait(lab, code=Exit.ROLL_FAILED)
@@ -96,7 +96,7 @@ def test_a_timer_works_again_by_the_task_that_waited_through_a_failed_update(lab
     enable(lab, lab.mount)
     lab.rotate("key")
     lab.start().wait_for("good", docker_secret=lab.name("key_v2"))
-    wait(lab, "--instance", lab.name("bridge"), "--until", "unused")
+    wait(lab, "--instance", lab.name("bridge"), "--until", "unused", "--assume-tested")
     (waiting,) = (task["ID"] for task in tasks(lab) if task["DesiredState"] == "ready")
 
     lab.vault.write(lab.mount, "key", password="poison")
@@ -144,4 +144,4 @@ def test_a_crash_loop_after_the_bake_without_task_history_is_no_success(lab):
         # A write that restarts no task excuses none.
         eventually(lambda: any(task["Status"]["State"] == "running" for task in tasks(lab)))
         lab.swarm.update_service(lab.name("api"), lambda spec: spec["Labels"].update(release="2"))
-        wait(lab, "--until", "unused", "--timeout", "6s", code=3)
+        wait(lab, "--until", "unused", "--assume-tested", "--timeout", "6s", code=3)

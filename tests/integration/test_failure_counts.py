@@ -59,7 +59,9 @@ def test_failed_tries_do_not_add_up_to_a_bake(lab):
     assert not count("good")
     lab.vault.write(lab.mount, "key", password="corrected")
     bridge.wait_for("good", 180, version=3)
-    output = wait(lab, "--until", "unused", "--json", "--instance", lab.name("bridge"))
+    output = wait(
+        lab, "--until", "unused", "--assume-tested", "--json", "--instance", lab.name("bridge")
+    )
     assert json.loads(output[output.index("{") :])["may_revoke"] == ["v1"]
 
 
@@ -86,7 +88,7 @@ def test_a_doubt_that_arose_after_the_proof_ends_with_its_service(lab):
     service(lab, "api", "key_v1", STAYS)
     bridge.wait_for("good", 120, version=1)
     lab.rotate("key")
-    wait(lab, "--until", "unused", "--instance", lab.name("bridge"))
+    wait(lab, "--until", "unused", "--assume-tested", "--instance", lab.name("bridge"))
     bridge.stop()
     service(lab, "reader", "key_v2", "cat /run/secrets/key >/dev/null")
     eventually(lambda: len(tasks_in_state(lab, "reader", "complete")) > 1)
@@ -96,7 +98,9 @@ def test_a_doubt_that_arose_after_the_proof_ends_with_its_service(lab):
     lab.cli("sync")
     lab.cli("status")
     lab.start()
-    assert "test it before you revoke the value of version 1" in wait(lab, "--until", "unused")
+    assert "Its value of version 1 may be revoked" in wait(
+        lab, "--until", "unused", "--assume-tested"
+    )
 
 
 def test_the_bridges_update_does_not_reset_the_count_of_exits(lab):

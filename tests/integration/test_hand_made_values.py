@@ -6,7 +6,7 @@ from tests.integration.vault_status import enable, wait
 
 pytestmark = pytest.mark.delivery
 
-FREED = "No task has the former value"
+FREED = "may be revoked"
 
 
 def start_by_hand(lab, value, name="key_v2"):
@@ -46,7 +46,9 @@ def test_the_value_without_its_newline_is_no_rotation(lab, name, is_listed):
     bridge.wait_for("mirrored")
     lab.cli("sync", code=None)
     if is_listed:
-        assert FREED not in wait(lab, "--until", "unused", "--timeout", "5s", code=None)
+        assert FREED not in wait(
+            lab, "--until", "unused", "--assume-tested", "--timeout", "5s", code=None
+        )
 
     assert "version 1 in Vault but for a trailing newline" in lab.cli("adopt")
     bridge.wait_for("wish_done")
@@ -59,10 +61,10 @@ def test_the_value_without_its_newline_is_no_rotation(lab, name, is_listed):
     assert lab.swarm.read(lab.name("api"), "key") == [value]
     assert lab.status()["key"]["unused"] == []
     assert "- Rotations: 0" in lab.cli("evidence", "--report")
-    assert FREED not in wait(lab, "--until", "unused", code=3)
+    assert FREED not in wait(lab, "--until", "unused", "--assume-tested", code=3)
 
     lab.rotate("key")
-    assert FREED in wait(lab, "--until", "unused")
+    assert FREED in wait(lab, "--until", "unused", "--assume-tested")
 
 
 @pytest.mark.acceptance

@@ -83,7 +83,7 @@ def rotate_and_see_it_held(lab, service, *, with_clients=False):
     lab.start()
     if not with_clients:
         eventually(lambda: lab.swarm.read(lab.name("api"), "key") == [value])
-    _, printed = wait(lab, "--until", "unused", code=3)
+    _, printed = wait(lab, "--until", "unused", "--assume-tested", code=3)
     assert "RestartUnsafe" in printed
     assert "may be revoked" not in printed
     assert task_ids(lab, service) == before
@@ -103,7 +103,7 @@ def test_postgresql_with_start_first_is_held_until_it_stops_first(lab, first):
     assert "start-first" in status
 
     docker(lab.swarm, "service", "update", "--detach", "--update-order=stop-first", lab.name("db"))
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
     assert lab.swarm.read(lab.name("db"), "key") == [value]
     eventually(lambda: sql(lab, "select count(*) from orders") == "144")
 
@@ -117,7 +117,7 @@ def test_the_only_password_that_a_database_accepts_is_not_freed(lab, first):
 
     sql(lab, f"alter user admin password '{value}'")
     assert lab.name("db") in lab.cli("approve", lab.name("key"))
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
     assert lab.swarm.read(lab.name("api"), "key") == [value]
     eventually(lambda: sql(lab, "select 'in'", value) == "in")
 
@@ -151,7 +151,7 @@ def test_postgresql_is_held_until_a_constraint_keeps_it_with_its_volume(two_node
     assert constraint in status
 
     update(lab, "db", f"--constraint-add={constraint}")
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
     assert lab.swarm.read(lab.name("db"), "key") == [value]
     eventually(lambda: sql(lab, "select count(*) from orders") == "144")
 
@@ -212,7 +212,7 @@ def test_a_database_is_still_held_after_its_services_were_removed(two_node_lab):
     eventually(lambda: not lab.swarm.call("GET", "/tasks"))
     start_postgres(lab, pinned, folder=_USUAL_FOLDER, secret="key")
     create_service(lab, "api", "key", IMAGE, "sleep", "9999")
-    assert "RestartUnsafe" in wait(lab, "--until", "unused", code=3)[1]
+    assert "RestartUnsafe" in wait(lab, "--until", "unused", "--assume-tested", code=3)[1]
     eventually(lambda: lab.swarm.read(lab.name("api"), "key") == [first])
     assert sql(lab, "select 'in'", first) == "in"
 

@@ -161,7 +161,7 @@ def test_a_second_key_waits_only_for_the_bake(lab):
     value = lab.rotate("other")
     shop.refuse(shop.first["other"])
     shop.await_value(value, 120, target="other")
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
     assert not shop.bridge.lines("set_aside")
 
 
@@ -170,7 +170,7 @@ def test_short_lives_between_deploys_do_not_add_up(lab):
     lab.vault.write(lab.mount, "key", password="poison")
     with shop.stack.every(120):
         shop.bridge.wait_for("set_aside", 800, version=2)
-        wait(lab, "--until", "unused", code=Exit.ROLL_FAILED)
+        wait(lab, "--until", "unused", "--assume-tested", code=Exit.ROLL_FAILED)
         shop.await_value(shop.first["key"], 120)
     assert not shop.bridge.lines("unused")
 
@@ -211,7 +211,7 @@ def test_a_slow_starter_gets_its_time_between_deploys(lab):
         assert not shop.running()
         lab.cli("status", code=Exit.HELD)
         shop.await_value(value, 420)
-        wait(lab, "--until", "unused")
+        wait(lab, "--until", "unused", "--assume-tested")
 
 
 def test_an_old_task_that_outlives_an_outage_settles_no_verdict(lab):

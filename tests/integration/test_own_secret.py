@@ -66,12 +66,12 @@ def test_the_life_of_many_fields_of_one_path(lab):
     for field in ("f0", "f1"):
         patch(field, lab.canary())
         wait(lab, path="key")
-        assert "test it before you revoke" in wait(lab, "--until", "unused", path="app")
+        assert "may be revoked" in wait(lab, "--until", "unused", "--assume-tested", path="app")
         assert lab.swarm.read(lab.name("api"), field) == [values[field]]
 
     patch("f2", "poison")
     wait(lab, path="app", code=5)
     wait(lab, path="key")
     patch("f2", lab.canary())
-    wait(lab, "--until", "unused", "--timeout", "200s", path="app")
+    wait(lab, "--until", "unused", "--assume-tested", "--timeout", "200s", path="app")
     assert lab.swarm.read(lab.name("api"), "f2") == [values["f2"]]

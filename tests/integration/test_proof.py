@@ -56,7 +56,15 @@ def test_a_health_check_that_only_the_image_defines_fails_the_version(lab, exit_
     bridge = lab.start()
 
     lab.vault.write(lab.mount, "key", password="typo")
-    flags = ("--instance", lab.name("bridge"), "--until", "unused", "--timeout", "4m")
+    flags = (
+        "--instance",
+        lab.name("bridge"),
+        "--until",
+        "unused",
+        "--assume-tested",
+        "--timeout",
+        "4m",
+    )
     wait(lab, *flags, code=Exit.ROLL_FAILED)
     eventually(lambda: lab.swarm.references(lab.name("api")) == {"key": lab.name("key_v1")})
     assert not bridge.lines("unused")

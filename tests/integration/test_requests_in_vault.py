@@ -80,7 +80,7 @@ def test_pause_rotate_resume_a_leak_in_a_closed_window_and_a_mistyped_request(la
     (lab.folder / "new-key").write_text(value := lab.canary())
     shell(*blocks(sections(PAGE)["Pass a closed window"]))
     assert answer(5) == "done"
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
     assert lab.swarm.read(api, "key") == [value]
     lab.rotate("key", "key")
     wait(lab, code=3)

@@ -78,7 +78,16 @@ def recorded(lab: Lab, act: str) -> int:
 
 def wait_until_unused(lab: Lab) -> str:
     environ = {"VAULT_ADDR": lab.vault_address, "VAULT_TOKEN": lab.vault.token}
-    return lab.cli("wait", f"{lab.mount}/db", "--until", "unused", "--timeout", "30s", **environ)
+    return lab.cli(
+        "wait",
+        f"{lab.mount}/db",
+        "--until",
+        "unused",
+        "--assume-tested",
+        "--timeout",
+        "30s",
+        **environ,
+    )
 
 
 @pytest.mark.drift("Swarm carries it out; the bridge moves the service back")

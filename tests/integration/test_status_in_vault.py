@@ -34,7 +34,7 @@ def follow_page(lab, title, replacements):
 def test_wait_reports_good_failed_and_held_rotations_and_a_killed_bridge(lab):
     bridge, api = first(lab), lab.name("api")
     value = lab.rotate("key", "key")
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
     assert lab.swarm.read(api, "key") == [value]
     assert stored(lab)["unused"] == [1]
 
@@ -52,7 +52,7 @@ def test_wait_reports_good_failed_and_held_rotations_and_a_killed_bridge(lab):
     value = lab.rotate("key", "key")
     assert "v4 is held (Paused); v2 is in use" in wait(lab, code=3)
     lab.cli("resume", lab.name("key"))
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
     assert lab.swarm.read(api, "key") == [value]
 
     assert not bridge.lines("status_write_failed") + bridge.lines("outlet_failed")
@@ -68,7 +68,7 @@ def test_documented_commands_work_on_a_recreated_path(lab):
     lab.vault.call("DELETE", f"{lab.mount}/metadata/key")
     wait(lab, code=3)
     value = lab.rotate("key", "key")
-    wait(lab, "--version", "1", "--until", "unused")
+    wait(lab, "--version", "1", "--until", "unused", "--assume-tested")
     assert lab.swarm.read(lab.name("api"), "key") == [value]
 
     (lab.folder / "new-key").write_text(value := lab.canary())
@@ -79,7 +79,7 @@ def test_documented_commands_work_on_a_recreated_path(lab):
     assert "v3 failed on" in follow_page(lab, "See the result", names)
     follow_page(lab, "Go back", {"shop/api": "key"})
     assert lab.swarm.read(lab.name("api"), "key") == [value]
-    assert "key is unchanged" in wait(lab, "--until", "unused", code=3)
+    assert "key is unchanged" in wait(lab, "--until", "unused", "--assume-tested", code=3)
 
 
 @pytest.mark.acceptance
@@ -93,7 +93,7 @@ def test_wait_fails_if_one_of_two_instances_fails(lab):
         wait(lab, "--instance", lab.name("bridge"))
         assert f"v2 failed on {other.name('api')}" in wait(lab, code=5)
         value = lab.rotate("key", "key")
-        wait(lab, "--until", "unused")
+        wait(lab, "--until", "unused", "--assume-tested")
         assert [instance.swarm.read(instance.name("api"), "key") for instance in (lab, other)] == [
             [value]
         ] * 2
@@ -116,7 +116,7 @@ def test_an_idle_bridge_writes_only_its_heartbeat_which_expires_after_a_kill(lab
     assert "no heartbeat" in wait(lab, code=4)
     lab.start()
     eventually(lambda: stored(lab)["vault_version"] == 2)
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
 
 
 @pytest.mark.acceptance

@@ -39,8 +39,8 @@ def test_a_value_in_kv(lab):
 
     (lab.folder / "fields.json").write_text('{"user": "shop"}')
     as_user(lab, re.search("`(vault kv patch .*?)`", output)[1])
-    assert "test it before you revoke" in wait(lab, "db", "--version 3")
-    assert json.loads(wait(lab, "db", "--json 2>/dev/null"))["may_revoke"] == ["v1"]
+    flag = re.search("wait again with `(.*?)`", wait(lab, "db", "--version 3", code=3))[1]
+    assert json.loads(wait(lab, "db", flag, "--json 2>/dev/null"))["may_revoke"] == ["v1"]
 
     as_user(lab, f"vault kv patch {lab.mount}/db pasword=third")
     output = wait(lab, "db", "--version 4", code=3)

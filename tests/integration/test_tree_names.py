@@ -164,7 +164,7 @@ def test_a_location_that_cannot_be_listed_is_unknown(lab, paris):
 
     own = [line for line in lab.cli("policy", "--reader").splitlines() if '"secret/' not in line]
     lab.vault.policy(lab.name("reader"), "\n".join(own))
-    output = _wait(lab, "key", "--until", "unused", code=4)
+    output = _wait(lab, "key", "--until", "unused", "--assume-tested", code=4)
     assert "may be revoked" not in output
     assert f"--status {lab.mount}/bridge-status" in output
     _wait(lab, "key", "--status", f"{lab.mount}/bridge-status")

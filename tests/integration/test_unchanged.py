@@ -50,7 +50,7 @@ def test_a_skipped_service_is_current_and_its_value_is_kept(lab, form):
 
     for _ in range(3):  # past retain.versions
         patch("a")
-        wait(lab, "--until", "unused")
+        wait(lab, "--until", "unused", "--assume-tested")
     assert tasks(lab, "b") == before
     assert [lab.swarm.read(lab.name(s), "f") for s in "ab"] == [[values["a"]], [values["b"]]]
     status = lab.status()[name]
@@ -68,7 +68,7 @@ def test_a_skipped_service_is_current_and_its_value_is_kept(lab, form):
     assert own == [("rolling", 1), *(("converged", version) for version in (1, 2, 3, 4))]
 
     patch("b")
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
     assert lab.swarm.read(lab.name("b"), "f") == [values["b"]]
     assert bridge.stop() == 0
 

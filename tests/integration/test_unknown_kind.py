@@ -65,7 +65,9 @@ def test_a_server_that_was_stopped_after_a_long_life_has_an_ordinary_rotation(la
     stop_container(lab)
     lab.cli("status")
     lab.rotate("key")
-    assert "test it before you revoke the value of version 1" in wait(lab, "--until", "unused")
+    assert "Its value of version 1 may be revoked" in wait(
+        lab, "--until", "unused", "--assume-tested"
+    )
 
 
 def test_a_server_that_was_stopped_once_is_rolled_back_from_a_typo(lab):
@@ -87,7 +89,7 @@ def test_a_kind_confirms_nothing_at_0(lab):
     scale(lab, 0)
     bridge = restarted_with(lab, bridge, "server")
     time.sleep(630)  # the exits count as failures for ten minutes
-    assert "scaled to 0" in wait(lab, "--until", "unused", code=Exit.HELD)
+    assert "scaled to 0" in wait(lab, "--until", "unused", "--assume-tested", code=Exit.HELD)
     assert not bridge.lines("good") + bridge.lines("unused")
 
 
@@ -98,7 +100,7 @@ def test_an_unconfirmed_version_is_not_named_for_revocation(lab):
         wait(lab, "--instance", lab.name("bridge"), code=Exit.HELD)
         eventually(partial(is_good, lab, name))
     restarted_with(lab, bridge, "worker").wait_for("unused")
-    output = wait(lab, "--until", "unused", "--json")
+    output = wait(lab, "--until", "unused", "--assume-tested", "--json")
     result = json.loads(output[output.index("{") :])
     assert result["may_revoke"] == ["v1"]
     assert [value["version"] for value in result["freed"]] == [1]

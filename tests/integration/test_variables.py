@@ -17,7 +17,7 @@ from tests.support.processes import eventually
 
 pytestmark = pytest.mark.delivery
 
-FREED = "No task has the former value"
+FREED = "may be revoked"
 
 
 def as_operator(lab, *words, code=0):
@@ -62,15 +62,22 @@ def test_a_password_in_a_url_is_in_use_until_that_variable_changes(lab):
     eventually(lambda: lab.swarm.read(lab.name("backup"), "key") == [new])
     set_variables(lab, "web", url, "LOG_LEVEL=debug")
     lab.cli("sync", code=None)
-    output = " ".join(wait(lab, "--until", "unused", "--timeout", "5s", code=3).split())
+    output = " ".join(
+        wait(lab, "--until", "unused", "--assume-tested", "--timeout", "5s", code=3).split()
+    )
     assert FREED not in output
     assert "DATABASE_URL" in output
     assert web in lab.cli("status", lab.name("key"), code=3)
 
     set_variables(lab, "web", "DATABASE_URL=postgresql://db/shop", "LOG_LEVEL=debug")
-    eventually(lambda: FREED in wait(lab, "--until", "unused", code=None))
+    eventually(lambda: FREED in wait(lab, "--until", "unused", "--assume-tested", code=None))
     lab.swarm.roll_back(web)
-    eventually(lambda: FREED not in wait(lab, "--until", "unused", "--timeout", "2s", code=None))
+    eventually(
+        lambda: (
+            FREED
+            not in wait(lab, "--until", "unused", "--assume-tested", "--timeout", "2s", code=None)
+        )
+    )
 
 
 def test_a_service_without_a_stack_moves_by_the_printed_command(lab):

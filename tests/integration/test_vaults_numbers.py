@@ -21,9 +21,9 @@ def test_a_rotation_after_the_last_service_is_gone_names_the_retired_key(lab):
     eventually(lambda: stored(lab)["summary"] == "v1 is mirrored; no task uses it")
 
     lab.rotate("key")
-    output = wait(lab, "--until", "unused", "--version", "2")
+    output = wait(lab, "--until", "unused", "--assume-tested", "--version", "2")
     assert "no task has tried it" in output
-    assert "test it before you revoke the value of version 1" in output
+    assert "Its value of version 1 may be revoked" in output
 
 
 def test_a_finished_job_is_held_for_the_reason_that_status_gives(lab):

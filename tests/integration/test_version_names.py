@@ -38,22 +38,22 @@ def test_every_output_has_the_names_that_the_team_knows(lab):
     table = lab.cli("status", "--wide", code=3)
     assert re.search(rf"api +{current} ", table)
     assert re.search(rf"pay +{forgotten} \(hand-made\) ", table)
-    held = wait(lab, "--until", "unused", code=3)
+    held = wait(lab, "--until", "unused", "--assume-tested", code=3)
     assert f"{forgotten} and v1 are in use" in held
     assert current not in held
     for output in (page, table, held, lab.cli("status", lab.name("key"), code=3)):
-        assert not re.findall(r"\bv0\b|set aside|failed on|may be revoked|you revoke the", output)
+        assert not re.findall(r"\bv0\b|set aside|failed on|may be revoked", output)
 
     as_reader = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": ""}
     lab.rotate("key")
-    done = wait(lab, "--until", "unused")
+    done = wait(lab, "--until", "unused", "--assume-tested")
     (new,) = lab.swarm.references(lab.name("pay")).values()
     assert new not in done
     assert done.count(current) == 1
-    assert f"of version 1 (was {current} in Docker) and the hand-made {forgotten}." in done
+    assert f"of version 1 (was {current} in Docker) and the hand-made {forgotten} may be" in done
     listed = lab.cli("list", "--status", f"{lab.mount}/bridge-status", **as_reader)
     assert re.search(r" v2 .* Synced", listed)
-    output = wait(lab, "--until", "unused", "--json")
+    output = wait(lab, "--until", "unused", "--assume-tested", "--json")
     result = json.loads(output[output.index("{") :])
     assert result["may_revoke"] == ["v1"]
     freed = [(value["docker_secret"], value["version"]) for value in result["freed"]]

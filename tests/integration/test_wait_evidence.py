@@ -18,7 +18,7 @@ from tests.support.swarm import IMAGE, SLEEP
 
 pytestmark = pytest.mark.delivery
 
-UNUSED = ("--until", "unused")
+UNUSED = ("--until", "unused", "--assume-tested")
 
 
 def scale(lab, name, replicas):
@@ -146,9 +146,7 @@ def test_a_write_that_missed_its_field_after_a_rotation_is_not_confirmed(lab):
     assert lab.swarm.read(lab.name("api"), "key") == [leaked]
     assert "the field `key`" in output
     assert "--version 2" in output
-    assert "test it before you revoke the value of version 1" in wait(
-        lab, *UNUSED, "--version", "2"
-    )
+    assert "Its value of version 1 may be revoked" in wait(lab, *UNUSED, "--version", "2")
 
 
 @pytest.mark.delivery

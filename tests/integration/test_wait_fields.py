@@ -8,7 +8,7 @@ from tests.integration.vault_status import enable, stored, wait
 
 pytestmark = pytest.mark.delivery
 
-UNUSED = ("--until", "unused")
+UNUSED = ("--until", "unused", "--assume-tested")
 
 
 def test_a_misspelt_field_a_rotation_a_leak_and_a_mistyped_path(lab):

@@ -10,7 +10,7 @@ from tests.support.swarm import IMAGE
 
 pytestmark = pytest.mark.delivery
 
-UNUSED = ("--until", "unused")
+UNUSED = ("--until", "unused", "--assume-tested")
 TIMER = f"sleep 6; {JOB}"
 """Its runs outlast the bake, and fail at their end."""
 CRONJOB = {**ONCE, "replicas": 0, "labels": {"swarm.cronjob.enable": "true"}}

@@ -100,7 +100,7 @@ def test_a_good_value_is_confirmed_once_the_check_could_have_failed(lab, server)
     assert "health check" in status
     assert re.search(r"until .*\d\d:\d\d", status)
 
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
 
     (task,) = lab.swarm.tasks(lab.name("web"))
     container = lab.swarm.api.inspect_container(task["Status"]["ContainerStatus"]["ContainerID"])

@@ -31,7 +31,7 @@ def test_a_version_that_is_deleted_while_it_is_held_is_not_rolled_out(lab):
     assert not bridge.lines("rolling")[1:]
 
     take_out(lab, "undelete", 2)
-    wait(lab, "--until", "unused")
+    wait(lab, "--until", "unused", "--assume-tested")
     assert lab.swarm.read(lab.name("api"), "key") == [value]
 
 

@@ -18,6 +18,8 @@ lazy from bridge.cli.wait.follow import (
     result_as_json,
     wait_exit_code,
     warning_if_awaited_write_is_old,
+    with_untested_values_held,
+    with_values_assumed_tested,
 )
 lazy from bridge.cli.wait.reader import RotationStatusReader, with_answering_swarms
 lazy from bridge.cli.wait.token import UserTokenRenewer
@@ -74,6 +76,11 @@ def _parse_version(
     help="With `--until unused`, ask only whether this field was replaced; may be repeated.",
 )
 @click.option(
+    "--assume-tested",
+    is_flag=True,
+    help="With `--until unused`, answer as for a tested value: you have tested it yourself.",
+)
+@click.option(
     "--timeout",
     cls=Duration,
     default="30m",
@@ -96,6 +103,7 @@ def wait(
     version: int | None,
     until: str,
     fields: tuple[str, ...],
+    assume_tested: bool,
     timeout: float,
     prefixes: tuple[str, ...],
     instances: tuple[str, ...],
@@ -106,16 +114,19 @@ def wait(
     command finds them, and a short token is renewed if Vault allows it. For a database credential,
     name the path of its `lease.rotate_on`.
 
-    With `--until unused` it names the fields whose former values no task needs, and says if the new
-    ones are untested. The write must have replaced a value, and added no field, which may be a
-    misspelling. Before you revoke a value, pass the number that your write printed as `--version`.
+    With `--until unused` it names the fields whose former values may be revoked. The write must
+    have replaced a value, and added no field, which may be a misspelling. A KV value must also be
+    tested: it has passed a `precheck` or `verify`, or is a certificate that fits its key. Before
+    you revoke a value, pass the number that your write printed as `--version`.
 
-    Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded, no rotation or not
-    finished in time, nothing mirrors the path, or a former database user still has access. 4: Vault
-    or a bridge is unavailable, the status cannot be read, or the token has expired.
+    Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded, untested, no
+    rotation or not finished in time, nothing mirrors the path, or a former database user still has
+    access. 4: Vault or a bridge is unavailable, the status cannot be read, or the token has
+    expired.
     """
-    if fields and until != "unused":
-        raise click.UsageError("--field asks about former values: add --until unused")
+    if (fields or assume_tested) and until != "unused":
+        option = "--field" if fields else "--assume-tested"
+        raise click.UsageError(f"{option} asks about former values: add --until unused")
     note = partial(say, err=True)
     with open_vault_with_user_token(os.environ) as vault:
         token = UserTokenRenewer(vault, note)
@@ -135,6 +146,9 @@ def wait(
             note,
             outlasts_rollouts=is_timeout_option_omitted(),
         )
+    if assume_tested:
+        verdicts = with_values_assumed_tested(verdicts)
+    verdicts = with_untested_values_held(goal, verdicts)
     if options.as_json:
         print_json(result_as_json(goal, verdicts))
     else:

@@ -9,7 +9,7 @@ from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
 from bridge.model.versions.outcome import FieldChanges, FreedValue, VersionOutcome
-from bridge.report.vault_status.explanation import KEEP_FORMER_VALUE, UNTESTED
+from bridge.report.vault_status.explanation import ASK_OPERATORS, KEEP_FORMER_VALUE, UNTESTED
 from bridge.report.vault_status.field_changes import (
     changes_of_write,
     join_with_and,
@@ -35,6 +35,10 @@ _FINAL_AFTER = {
 """Seconds that a result must last: a hold may be a cycle old, and a bridge may be restarting."""
 
 _TELL_OPERATORS = "tell the swarm's operators, who find the next steps in `vault-bridge status`"
+_WAYS_TO_TEST = (
+    "test the new value yourself, and wait again with `--assume-tested`",
+    f"for the next rotation, {ASK_OPERATORS} give the secret a `precheck`",
+)
 _UNDER_WAY = (WaitResult.ROLLING, WaitResult.UNCONFIRMED)
 
 
@@ -153,6 +157,39 @@ def _is_wait_outcome_final(verdicts: Verdicts, final: Mapping[tuple[str, str], b
     is_held = any(final[key] and EXIT_CODES[verdict.result] for key, verdict in verdicts.items())
     retiring = ("retiring", "retirement held")
     return is_held and all(final[key] or v.state in retiring for key, v in verdicts.items())
+
+
+def with_untested_values_held(goal: WaitGoal, verdicts: Verdicts) -> Verdicts:
+    """Return the final verdicts, in which an untested KV value is no success of `--until unused`.
+
+    Only a success is taken back, since the message says that no swarm has the former value.
+    """
+    if not goal.until_unused or wait_exit_code(verdicts) != Exit.DONE:
+        return verdicts
+    changes = _changes(goal, verdicts)
+    held = {}
+    for key, verdict in verdicts.items():
+        replaced = [name for name in _changed_fields(verdict) if name in changes.replaced]
+        if not (replaced and verdict.outcome) or verdict.outcome.tested:
+            continue
+        # A field that was not compared may still have its former value.
+        former = "version" if changes.not_compared else f"value of {join_with_and(replaced)}"
+        held[key] = replace(
+            verdict,
+            result=WaitResult.HELD,
+            message=f"No task has the former {former}. {UNTESTED}.",
+            to_do="; ".join(_WAYS_TO_TEST),
+            steps=_WAYS_TO_TEST,
+        )
+    return {**verdicts, **held}
+
+
+def with_values_assumed_tested(verdicts: Verdicts) -> Verdicts:
+    """Return the verdicts for `--assume-tested`."""
+    return {
+        key: replace(verdict, outcome=verdict.outcome and replace(verdict.outcome, tested=True))
+        for key, verdict in verdicts.items()
+    }
 
 
 def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> Iterator[str]:
@@ -314,16 +351,14 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts, changes: FieldChanges) 
     untried = _untried_former_note(goal, verdicts)
     if not rotations:
         return untried or "No former value is known to have worked, so nothing may be revoked."
-    is_tested = _is_new_value_tested(goal, verdicts)
     credentials = _former_credential_names(rotations)
     versions = _former_versions(goal, rotations.values())
     if not versions:
-        return _former_credentials_note(credentials, is_tested=is_tested)
+        return _former_credentials_note(credentials, is_tested=_is_new_value_tested(goal, verdicts))
 
     text = join_with_and([*(_phrase(version, changes) for version in versions), *credentials])
-    if not is_tested:
-        unused = "" if changes.not_compared else "No task has the former value. "
-        note = f"{unused}{UNTESTED}: test it before you revoke {text}."
+    if not _is_new_value_tested(goal, verdicts):  # the write has also requested a credential
+        note = f"{UNTESTED}: test it before you revoke {text}."
     elif changes.not_compared:
         note = f"You may revoke {text}."
     elif [version.fields for version in versions] == [changes.replaced] and not credentials:

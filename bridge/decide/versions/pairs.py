@@ -65,6 +65,25 @@ def _keys_after(files: Files, changes: Changes) -> dict[_File, FileKeys]:
     return keys
 
 
+def files_of_fitting_pairs(version: SecretVersion, service: Service, swarm: SwarmView) -> set[str]:
+    """Return a version's files that are just a certificate or key whose other half fits.
+
+    The other half is in the version, or in another of the service's secrets. A file that is made
+    of more fields than halves is left out, since one of those may be a password.
+    """
+    if not (version.keys and version.fields):
+        return set()
+    own = {(version.secret, file): keys for file, keys in version.keys.items()}
+    paired = paired_keys(_keys_after(files_of_service(service, swarm), {}) | own)
+    fitting = set()
+    for file, keys in version.keys.items():
+        fields = version.fields.files.get(file, version.fields.dates)
+        halves = bool(keys.certificates) + bool(keys.private_keys)
+        if keys.loadable and 0 < len(fields) <= halves and keys.public_keys <= paired:
+            fitting.add(file)
+    return fitting
+
+
 def split_pairs(files: Files, changes: Changes) -> Iterator[Split]:
     """Yield each pair among the files that the changes would break."""
     if not any(version.keys for version in files.values()):

@@ -84,14 +84,14 @@ class ServiceEvidence:
     Attributes:
         is_up: Whether all its tasks have that version, have baked on it, and are healthy.
         files: The files of that version which it mounts.
-        has_tested: Whether its health check, ``verify`` or a finished run has tested them.
+        tested_files: Those of them that count as tested.
         guess: The warning that the service is only guessed to be a worker.
         job_note: The note that the bridge has scaled this job to 0.
     """
 
     is_up: bool = False
     files: frozenset[str] = frozenset()
-    has_tested: bool = False
+    tested_files: frozenset[str] = frozenset()
     guess: Obstacle | None = None
     job_note: Obstacle | None = None
 
@@ -111,7 +111,7 @@ class Delivery:
         seen: The current version of its KV path, or of ``rotate_on``.
         current_id: The mirrored copy of Vault's current version, or the newest generation; empty if
             there is none.
-        files_to_test: For each replaced field, the files that have it.
+        files_to_test: For each replaced field that no precheck has tested, the files that have it.
         in_tasks, in_specs, in_use: The ids of its versions that a live task has, that a service's
             spec has, and that anything uses.
         outside_vault: The ids of its versions whose number stands for another value in Vault, or

@@ -48,6 +48,12 @@ def seconds_until_any_health_check_fails(container: Mapping[str, Any]) -> float:
     return float(all_probes + (container.get("StopGracePeriod") or _STOP_GRACE_PERIOD)) / _NANO
 
 
+def has_health_test(container: Mapping[str, Any]) -> bool:
+    """Return whether Docker surely runs a check. Timings alone need a test in the image."""
+    test: list[str] = (container.get("Healthcheck") or {}).get("Test") or ["NONE"]
+    return test[0] != "NONE"
+
+
 def probe_interval(container: Mapping[str, Any]) -> float:
     """Return the seconds between two probes; 0 without a health check."""
     if not seconds_until_health_check_fails(container):

@@ -180,6 +180,7 @@ class Service:
             image; 0 if the spec disables the check.
         start_period: The health check's start period in seconds. Stopping a task that was never
             healthy takes that much longer than ``unhealthy_after``.
+        has_health_test: Whether its spec has a health check's test, and not only timings.
         probe_interval: The seconds between two probes of the health check.
         first_probe_delay: The seconds before a new task's first probe.
         counts_as: Its kind by ``kind_of``.
@@ -243,6 +244,7 @@ class Service:
     may_be_unhealthy_after: float = 0.0
     forced_template_hash: str = ""
     start_period: float = 0.0
+    has_health_test: bool = False
     probe_interval: float = 0.0
     parallelism: int = 1
     counts_as: ServiceKind = ServiceKind.SERVER

@@ -87,8 +87,8 @@ class VersionOutcome:
         path: The secret's ``source``, or its ``rotate_on``.
         created: Vault's ``created_time`` of the version; empty for a generation of a role.
         fields: The changes of a KV version; None for a credential that Vault issues.
-        tested: Whether all tasks have it, and a health check, ``verify``, ``precheck`` or a
-            finished run has tested it. Nobody is told to revoke a former value without that.
+        tested: Whether all tasks have it, and it counts as tested (``answer.py`` has the rule).
+            Nobody is told to revoke a former value without that.
         former_version: The number of the version whose value is unused; None unless the state
             is "done", or if the number is unknown or ambiguous.
         freed: All values that it has freed; empty unless the state is "done", or if they are

@@ -52,6 +52,7 @@ from bridge.model.swarm.finished_tasks import (
 )
 from bridge.model.swarm.health_check import (
     first_probe_delay,
+    has_health_test,
     probe_interval,
     seconds_until_any_health_check_fails,
     seconds_until_health_check_fails,
@@ -551,6 +552,7 @@ def _parse_service(raw: Json) -> Service | None:
         looks_like_server=_has_health_check_or_published_port(spec),
         unhealthy_after=seconds_until_health_check_fails(container),
         may_be_unhealthy_after=seconds_until_any_health_check_fails(container),
+        has_health_test=has_health_test(container),
         probe_interval=probe_interval(container),
         first_probe_delay=first_probe_delay(container),
         start_period=start_period(container),

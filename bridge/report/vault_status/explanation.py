@@ -7,10 +7,7 @@ from bridge.model.reasons import State
 
 ASK_OPERATORS = "ask the swarm's operators to"
 KEEP_FORMER_VALUE = "Do not revoke the former value"
-UNTESTED = (
-    "The new one is untested, since the bridge reports no health check, `verify`, `precheck` or"
-    " finished run"
-)
+UNTESTED = "The new one is untested"
 
 
 def summary_with_message(summary: str, message: str, state: str) -> str:

@@ -63,6 +63,6 @@ class Status:
         return wait_verdicts(goal, instance)
 
     def is_done(self, goal: WaitGoal) -> bool:
-        """Return whether ``wait`` exits with 0."""
+        """Return whether ``wait`` exits with 0, even if only with ``--assume-tested``."""
         codes = {EXIT_CODES[verdict.result] for verdict in self.verdicts(goal).values()}
         return codes == {Exit.DONE}

@@ -6,11 +6,10 @@ from dataclasses import replace
 import pytest
 
 from bridge.cli.wait.follow import result_as_json
-from bridge.decide.cycle import decide
 from bridge.evidence.histories import histories_of
 from bridge.evidence.records import RecordAuthor, records_of_outcome
 from bridge.model.configuration.desired import Retain
-from bridge.model.cycle.memory import Memory
+from bridge.model.configuration.probe import Probe
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import ReasonFamily
 from bridge.model.reporting.vitals import HeartbeatRecord
@@ -204,13 +203,10 @@ def test_the_log_names_a_value_that_wait_frees_even_if_it_is_pruned_at_once():
 def test_a_write_that_changes_nothing_does_not_make_the_one_before_it_tested():
     shop = Shop(ENTRY)
     shop.patch(MAIL="mail-1")
+    shop.desired = replace(shop.desired, verify=(Probe(services="*"),))
     shop.configure_rollout(skips_unchanged=False)
     shop.patch(KEY="key-2", MAIL="mail-2")  # no service mounts MAIL
     shop.patch(KEY="key-2")
-    swarm = shop.former.swarm
-    swarm = replace(swarm, services=tuple(replace(s, probe_interval=5.0) for s in swarm.services))
-    world = replace(shop.former, swarm=swarm)
-    plan = decide(shop.desired, world, Memory(), shop.clock())
-    status = build_status_documents(shop.desired, world, plan).documents["secrets/shop_api"]
+    status = Status(shop.desired, shop.former, shop.plan).documents["secrets/shop_api"]
     assert [each.state for each in status.outcomes[-2:]] == ["done", "unchanged"]
     assert not any(each.tested for each in status.outcomes)

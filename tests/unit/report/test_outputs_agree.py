@@ -1,14 +1,19 @@
-"""Every output is asked about the same ten situations, and the answers agree."""
+"""Every output is asked about the same situations, and the answers agree."""
 
 import io
 import json
+from concurrent.futures import Future
 from dataclasses import replace
 
 import pytest
 from rich.console import Console
 
-from bridge.cli.wait.follow import closing_lines, result_as_json
+from bridge.apply import prechecks
+from bridge.cli.wait.follow import closing_lines, result_as_json, with_untested_values_held
 from bridge.decide.commands.pending_work import pending_work_of
+from bridge.evidence.histories import histories_of
+from bridge.evidence.records import RecordAuthor, records_of_outcome, with_test_of_successor
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.vitals import HeartbeatRecord
 from bridge.report.http.answers import BridgeState
@@ -22,6 +27,10 @@ from tests.model.harness.status import Status
 from tests.support.fakes.cluster import POISON
 from tests.support.one_service import NANO, OneService
 
+PRECHECK = Precheck(
+    engine=Engine.REDIS, host="db", port=6379, user_field="", password_field="password"
+)
+
 REVOKE, TEST_FIRST, KEEP = "revoke", "test it first", "keep"
 """What an output says about the former value."""
 
@@ -31,10 +40,17 @@ ARRIVED, UNDER_WAY, HELD, FAILED = "arrived", "under way", "held", "failed"
 BY_EXIT_CODE = {0: ARRIVED, 3: HELD, 5: FAILED}
 
 
+@pytest.fixture(autouse=True)
+def _every_precheck_passes(monkeypatch):
+    passed = Future()
+    passed.set_result(None)
+    monkeypatch.setattr(prechecks, "start_in_thread", lambda _try: passed)
+
+
 def advice_in(text):
     text = " ".join(text.split())
     allows = "You can revoke" in text or "may be revoked" in text
-    if "test it before you revoke" in text:
+    if "The new one is untested" in text:
         return "both" if allows else TEST_FIRST
     return REVOKE if allows else KEEP
 
@@ -46,15 +62,27 @@ def advice_of(*, is_freed, is_tested):
 class Outputs(OneService):
     """The service ``api``, and the answers of each output about its secret ``db``."""
 
-    def __init__(self, *, has_health_check):
+    def __init__(self, *, has_precheck):
+        self.records = []
         super().__init__(bake=10.0)
-        if has_health_check:
-            check = {"Test": ["CMD", "true"], "Interval": NANO, "Timeout": NANO, "Retries": 1}
-            self.edit_service(
-                self.api,
-                lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Healthcheck=check),
-            )
-            self.seconds_pass(20)
+        check = {"Test": ["CMD", "true"], "Interval": NANO, "Timeout": NANO, "Retries": 1}
+        self.edit_service(
+            self.api, lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(Healthcheck=check)
+        )
+        if has_precheck:
+            (secret,) = self.desired.secrets
+            self.desired = replace(self.desired, secrets=(replace(secret, prechecks=(PRECHECK,)),))
+        self.seconds_pass(20)
+
+    def a_plan_is_made(self, world, plan):
+        super().a_plan_is_made(world, plan)
+        self.decided = world, plan
+
+    def an_action_has_ended(self, outcome):
+        super().an_action_has_ended(outcome)
+        world, plan = self.decided
+        for body in records_of_outcome(outcome, RecordAuthor("default", "a"), world, self.clock()):
+            self.records.append(with_test_of_successor(body, *plan.conditions))
 
     def write(self, value, seconds=40):
         self.vault.write("db", value)
@@ -64,7 +92,8 @@ class Outputs(OneService):
         status = Status(self.desired, self.former, self.plan)
         current = status.documents["secrets/db"].seen
         goal = WaitGoal("kv/db", current, current, until_unused)
-        return goal, {("default", "db"): status.verdicts(goal)["db"]}
+        verdicts = {("default", "db"): status.verdicts(goal)["db"]}
+        return goal, with_untested_values_held(goal, verdicts)
 
     def printed(self, print_to):
         console = Console(file=io.StringIO(), width=200)
@@ -94,7 +123,9 @@ class Outputs(OneService):
         lines = map(json.loads, self.said.getvalue().splitlines())
         return {
             "wait": advice_in(" ".join(closing_lines(goal, verdicts))),
-            "wait --json": advice_of(is_freed=waited["freed"], is_tested=waited["tested"]),
+            "wait --json": advice_in(waited["results"][0]["message"])
+            if waited["exit_code"]
+            else advice_of(is_freed=waited["freed"], is_tested=waited["tested"]),
             "status": advice_in(self.printed(lambda out: print_status([condition], out, now))),
             "status NAME": advice_in(
                 self.printed(
@@ -172,7 +203,7 @@ def a_task_has_just_crashed_on_the_value(day):
 
 
 @pytest.mark.parametrize(
-    ("situation", "has_health_check", "new_value", "former_value"),
+    ("situation", "has_precheck", "new_value", "former_value"),
     [
         (a_rotation, True, ARRIVED, REVOKE),
         (a_rotation, False, ARRIVED, TEST_FIRST),
@@ -186,16 +217,21 @@ def a_task_has_just_crashed_on_the_value(day):
         (a_task_has_just_crashed_on_the_value, True, ARRIVED, KEEP),
     ],
 )
-def test_all_outputs_agree(situation, has_health_check, new_value, former_value):
-    day = Outputs(has_health_check=has_health_check)
+def test_all_outputs_agree(situation, has_precheck, new_value, former_value):
+    day = Outputs(has_precheck=has_precheck)
     situation(day)
     on_new, on_former = day.on_the_new_value(), day.on_the_former_value()
     assert on_new == dict.fromkeys(on_new, new_value)
     assert on_former == dict.fromkeys(on_former, former_value)
+    if former_value != KEEP:
+        (history,) = histories_of(day.records)
+        assert history.rotations[-1].tested is (former_value == REVOKE)
+        waited = result_as_json(*day.wait(until_unused=True))
+        assert waited["exit_code"] == (0 if former_value == REVOKE else 3)
 
 
 def test_no_command_succeeds_while_wait_doubts_a_synced_secret():
-    day = Outputs(has_health_check=False)
+    day = Outputs(has_precheck=False)
     day.write("second")
     (condition,) = day.plan.conditions
     (api,) = condition.services

@@ -43,15 +43,16 @@ def guesses_behind(condition: Condition) -> list[Obstacle]:
 def _is_tested(condition: Condition) -> bool:
     """Return whether ``precheck`` or the services have tested the version that all tasks have.
 
-    A server without a health check stays up on a mistyped key, and fails each request. Its rollout
-    is complete all the same, so this only limits what the outputs claim.
+    A server can stay up and healthy on a mistyped key, and fail each request. Its rollout is
+    complete all the same, so this only limits what the outputs claim.
     """
     if condition.delivery.has_precheck and not condition.unchecked:
         return True
     evidence = [service.evidence for service in condition.services]
-    mounted = {file for each in evidence for file in each.files}
-    tested = {file for each in evidence if each.has_tested for file in each.files}
+    mounted = frozenset(file for each in evidence for file in each.files)
+    tested = {file for each in evidence for file in each.tested_files}
     if not tested or (condition.source and condition.source.leased):
         return bool(tested)  # the files of an issued credential make up one login
-    # A replaced field that no service mounts is untested.
-    return tested == mounted and not any(map(tested.isdisjoint, condition.delivery.files_to_test))
+    # Each replaced field needs a test in every file that services have it in, and in at least one.
+    by_field = [files & mounted for files in condition.delivery.files_to_test] or [mounted]
+    return all(files and files <= tested for files in by_field)

@@ -9,6 +9,7 @@ from functools import lru_cache
 
 from bridge.decide.context import Context
 from bridge.decide.status.outcome.obstacles import note_on_guessed_worker, note_on_job_at_zero
+from bridge.decide.versions.pairs import files_of_fitting_pairs
 from bridge.decide.versions.use import has_service_run_version
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import probe_for
@@ -83,10 +84,11 @@ def evidence_of(
         return _shared_evidence(job_note=job_note)
     is_well = rollout is None or not (rollout.unhealthy or rollout.phase == Phase.UNKNOWN)
     resting = rollout.resting if rollout else 0
+    files = frozenset(reference.file for reference in service.references_to([complete.id]))
     return _shared_evidence(
         is_up=is_well and _do_all_tasks_run(complete, service, context.swarm, resting),
-        files=frozenset(reference.file for reference in service.references_to([complete.id])),
-        has_tested=_has_tested(complete, service, context),
+        files=files,
+        tested_files=_tested_files(files, complete, service, context),
         guess=note_on_guessed_worker(service) if context.rollout.guesses_workers else None,
         job_note=job_note,
     )
@@ -105,9 +107,26 @@ def _do_all_tasks_run(
     return version.is_rollout_complete and up >= service.desired_tasks
 
 
-def _has_tested(version: SecretVersion, service: Service, context: Context) -> bool:
+def _tested_files(
+    files: frozenset[str], version: SecretVersion, service: Service, context: Context
+) -> frozenset[str]:
+    """Return those of a service's files that count as tested.
+
+    A health check or a finished run tests no KV value: the check may ask the database while the
+    payment key has a typo.
+    """
+    if version.leased:
+        return files if _has_worked_with_credential(version, service, context) else frozenset()
+    has_probe = probe_for(service.name, context.desired.verify) and not service.is_job
+    if has_probe and has_service_run_version(service, version, context.swarm):
+        return files
+    return files & files_of_fitting_pairs(version, service, context.swarm)
+
+
+def _has_worked_with_credential(version: SecretVersion, service: Service, context: Context) -> bool:
+    """Return whether a check or a run has passed on a credential of Vault's, which has no typo."""
     # A health check that only the image defines does not show in the spec.
-    is_checked = service.probe_interval > 0 or probe_for(service.name, context.desired.verify)
+    is_checked = service.has_health_test or probe_for(service.name, context.desired.verify)
     if is_checked and has_service_run_version(service, version, context.swarm):
         return True
     if not service.is_job and service.configured_kind != ServiceKind.WORKER:

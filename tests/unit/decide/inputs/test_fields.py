@@ -5,7 +5,6 @@ from unittest.mock import Mock
 
 import pytest
 
-from bridge.decide.cycle import decide
 from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
 from bridge.decide.status.outcome.answer import current_outcome
 from bridge.errors import Exit
@@ -16,8 +15,8 @@ from bridge.model.configuration.desired import (
     Format,
     Mapping,
 )
+from bridge.model.configuration.probe import Probe
 from bridge.model.content.payload import Concealed
-from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import AdoptionMatch
 from bridge.operate.requests import Operator
@@ -285,17 +284,12 @@ def test_render_knows_the_mirrored_fields(shop):
 def test_each_replaced_field_needs_a_test_even_if_no_service_mounts_it(entry):
     shop = Shop(ENTRY)
     shop.patch(MAIL="mail-1")
-    shop.desired = replace(shop.desired, secrets=(entry,))
+    shop.desired = replace(shop.desired, secrets=(entry,), verify=(Probe(services="*"),))
     shop.configure_rollout(skips_unchanged=False)
 
     def is_tested_after(**fields):
         shop.patch(**fields)
-        swarm = shop.former.swarm
-        swarm = replace(
-            swarm, services=tuple(replace(s, probe_interval=5.0) for s in swarm.services)
-        )
-        plan = decide(shop.desired, replace(shop.former, swarm=swarm), Memory(), shop.clock())
-        outcome = current_outcome(plan.conditions[0])
+        outcome = current_outcome(shop.plan.conditions[0])
         assert outcome.state == "done"
         return outcome.tested
 

@@ -8,6 +8,7 @@ from bridge.cli.wait.follow import (
     closing_lines,
     poll_until_final,
     wait_exit_code,
+    with_values_assumed_tested,
 )
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.stored.replaced import ContentOrigin
@@ -51,7 +52,7 @@ def waited(world, number, age=5.0):
     verdicts = {("x", "db"): verdict_of(status_of(world), version, version)}
     assert wait_exit_code(verdicts) == 0
     goal = WaitGoal(str(PATH), version, version, True, age=age)
-    return may_revoke_of(verdicts), list(closing_lines(goal, verdicts))
+    return may_revoke_of(verdicts), list(closing_lines(goal, with_values_assumed_tested(verdicts)))
 
 
 def only(*secrets, current):
@@ -74,7 +75,7 @@ def test_the_former_version_is_named_if_there_is_one(world, number, freed):
     values, (line,) = waited(world, number)
     assert values == freed
     assert f"v{number} of {PATH}, written 5s ago" in line
-    assert "test it before you revoke" in line
+    assert "may be revoked." in line
 
 
 @pytest.mark.parametrize("number", [1, 3])
@@ -96,7 +97,7 @@ def test_a_number_from_before_the_path_was_deleted_is_not_named():
 def test_a_value_without_a_name_is_described_only_in_the_text():
     may_revoke, (line,) = waited(only(secret_of(3, labels=BAKED | ROTATED), current=3), 3)
     assert may_revoke == []
-    assert "before you revoke the last version that worked before v3" in line
+    assert "the last version that worked before v3 may be revoked" in line
 
 
 def test_a_former_credential_without_a_known_name_gets_no_description():
@@ -122,7 +123,7 @@ def test_a_write_that_is_not_recent_is_said_first():
     assert "3d ago" in first
     assert "the value of v2 must stay valid" in first
     assert "revoke" not in first
-    assert "before you revoke the value of version 1" in second
+    assert "value of version 1 may be revoked" in second
 
 
 @pytest.mark.parametrize(
