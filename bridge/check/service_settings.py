@@ -444,13 +444,13 @@ def _lacks_alias(secret: DesiredSecret, service: Service) -> bool:
     return any(service.references_named_like(name) for name in others)
 
 
-def aliases_by_service(desired: Desired, view: SwarmView) -> dict[str, list[str]]:
+def aliases_by_service(desired: Desired, view: SwarmView) -> dict[str, tuple[str, ...]]:
     """Return the aliases that the file of each service's stack may name for it."""
-    aliases: dict[str, list[str]] = {}
-    for secret, service in _listed_services_of_stacks(desired, view):
-        for _, alias in secret.aliases:
-            aliases.setdefault(service.name, []).append(alias)
-    return aliases
+    return group_by_key(
+        (service.name, alias)
+        for secret, service in _listed_services_of_stacks(desired, view)
+        for _, alias in secret.aliases
+    )
 
 
 def _listed_services_of_stacks(

@@ -15,6 +15,7 @@ import sys
 import threading
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import asdict
 from typing import Any
 
 from bridge.model.reporting.events import Event
@@ -131,14 +132,9 @@ def _answer_client(
         if not _is_same_user_or_root(connection):
             return
         connection.settimeout(HEALTH_TIMEOUT)
-        answer: Mapping[str, Any] | None
         with connection.makefile() as stream:
             query, *refresh = json.loads(stream.readline(_LONGEST_QUERY))
-        if query == _VAULT_SNAPSHOT_QUERY:
-            answer = get_snapshot(refresh)
-        else:
-            health = get_health()
-            answer = {"healthy": health.healthy, "message": health.message}
+        answer = get_snapshot(refresh) if query == _VAULT_SNAPSHOT_QUERY else asdict(get_health())
         connection.sendall(json.dumps(answer).encode() + b"\n")
 
 

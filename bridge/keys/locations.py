@@ -18,14 +18,9 @@ def resolve_path_in_folder(folder: Path, path: str | None) -> str:
     return str(folder / os.path.expanduser(path)) if path else ""  # noqa: PTH111
 
 
-def strip_outer_slashes(value: str) -> str:
-    """Strip the outer slashes of a Vault path, since Vault lists mounts as ``secret/``."""
-    return value.strip().strip("/")
-
-
 def vault_path(value: str) -> str:
     """Validate a path in Vault, and return it without its outer slashes."""
-    path = strip_outer_slashes(value)
+    path = value.strip().strip("/")  # Vault lists mounts as `secret/`
     if not path or any(part in {"", ".", ".."} for part in path.split("/")):
         raise ValueError("a path is needed as in apps/shop/db, with no `/` doubled and no `..`")
     if not path.isprintable():

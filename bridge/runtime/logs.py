@@ -145,28 +145,13 @@ def add_instance_and_bridge_to_logs(instance: str, bridge: str) -> None:
     _identity_fields.update(instance=instance, bridge=bridge)
 
 
-class Log(Protocol):
-    """The part of a structlog logger that the bridge uses. Each keyword is a field of the line."""
-
-    def debug(self, event: str, **fields: object) -> object:
-        """Log a line at the level ``debug``."""
-
-    def info(self, event: str, **fields: object) -> object:
-        """Log a line at the level ``info``."""
-
-    def warning(self, event: str, **fields: object) -> object:
-        """Log a line at the level ``warning``."""
-
-    def error(self, event: str, **fields: object) -> object:
-        """Log a line at the level ``error``."""
-
-    def bind(self, **fields: object) -> Log:
-        """Return a log that adds these fields to each of its lines."""
+type Log = structlog.typing.FilteringBoundLogger
+"""A structlog logger. Each keyword of a call is a field of the line."""
 
 
 def logger() -> Log:
     """Return the bridge's structlog logger, which is configured on first use."""
-    return _Logger()
+    return cast("Log", _Logger())
 
 
 class _Logger:

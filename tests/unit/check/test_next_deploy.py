@@ -59,7 +59,7 @@ def test_a_secret_that_a_stack_wrote_needs_the_edit_before_adopt():
 def test_windows_are_not_offered_as_the_whole_remedy_for_a_database_on_an_alias():
     swarm = _swarm("db", service_of("pg", "db", stack="shop"), service_of("by_hand", "db"))
     desired = _desired("db", "pg", "by_hand")
-    assert aliases_by_service(desired, swarm) == {"pg": ["db"]}
+    assert aliases_by_service(desired, swarm) == {"pg": ("db",)}
     container = {"Mounts": [{"Type": "volume", "Source": "data", "Target": "/data"}]}
     spec = {"Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"ContainerSpec": container}}
     assert (
