@@ -96,8 +96,8 @@ class HandRotated:
         assert self.state() == before
 
         rotate = instead(script_of(PAGE, ROTATE), {"api_key": "db_password"})
-        freed = "you revoke v1 (was db_password_v2 in Docker) and the hand-made db_password_v1"
-        assert freed in site.sh(f"new=rotated\n{rotate}")
+        freed = "version 1 (was db_password_v2 in Docker) and the hand-made db_password_v1 may be"
+        assert freed in " ".join(site.sh(f"new=rotated\n{rotate}").split())
         for service in self.services[:2]:
             assert self.swarm.read(service, "db_password") == ["rotated"]
         assert self.owners() == owners

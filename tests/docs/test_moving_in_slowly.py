@@ -75,7 +75,7 @@ def test_each_task_reads_what_the_page_says_after_each_step(site):
     assert team.task_ids() == tasks
     team.settle()
 
-    assert "and the hand-made api_key_v2." in team.rotate("second")
+    assert "hand-made api_key_v2 may be revoked" in " ".join(team.rotate("second").split())
     rotated = "db_password_v2 second {} db_password_v2 second"
     assert read_later(team) == rotated.format("tls_cert_v4 tls_key_v4")
     team.replace_the_certificate()
