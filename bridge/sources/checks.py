@@ -19,7 +19,7 @@ TERMINATE_CONNECTIONS_SQL = (
 
 def check_username_and_password(source: Source, desired: Desired) -> Iterator[Finding]:
     """Report secrets that lack the username or the password of a source that rotates both."""
-    secrets = [secret for secret in desired.secrets if secret.source == source]
+    secrets = desired.secrets_by_source.get(source, ())
     omitted = {
         s.name: field
         for s in secrets

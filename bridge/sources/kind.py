@@ -101,8 +101,8 @@ class PreparedCredential:
     lasting: bool = True
 
 
-class Kind[S: Source, M: Model](ABC):
-    """One kind of source.
+class Kind[S: Source, M: Model, D: Document = Document](ABC):
+    """One kind of source, given by its source, its section and the document that it reads.
 
     Attributes:
         describes: Description of the key, for the schema and the reference.
@@ -152,7 +152,7 @@ class Kind[S: Source, M: Model](ABC):
     # --- Vault ------------------------------------------------------------------------------------
 
     @abstractmethod
-    def read_metadata(self, vault: Vault, source: S, *, with_retries: bool) -> Document:
+    def read_metadata(self, vault: Vault, source: S, *, with_retries: bool) -> D:
         """Read a source's metadata from Vault, without any secret value.
 
         Args:
@@ -268,13 +268,13 @@ class Kind[S: Source, M: Model](ABC):
         return ()
 
     def check(
-        self, vault: Vault, source: S, document: Document, desired: Desired, now: float
+        self, vault: Vault, source: S, document: D, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Yield the findings about a source; ``document`` comes from ``read_metadata``."""
         yield from ()
 
 
-AnyKind = Kind[Any, Any]
+AnyKind = Kind[Any, Any, Any]
 
 
 def config_keys_of(source: Source, desired: Desired) -> str:

@@ -1,8 +1,10 @@
 """Lists all kinds of sources."""
 
+from typing import Any
+
 from bridge.model.versions.source import Source
 from bridge.sources.database.kind import Database
-from bridge.sources.kind import AnyKind
+from bridge.sources.kind import AnyKind, Kind
 from bridge.sources.kv.kind import Kv, KvTree
 from bridge.sources.leased.kind import GenericLeasingKind
 from bridge.sources.pki.kind import Pki
@@ -13,7 +15,7 @@ TREES: tuple[AnyKind, ...] = (KvTree(),)
 """The kinds of trees, in which each path is a source of one of the kinds above."""
 
 
-def kind_of(source: Source) -> AnyKind:
+def kind_of(source: Source) -> Kind[Any, Any]:
     """Return the kind of a source.
 
     Raises:

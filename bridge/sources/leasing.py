@@ -18,7 +18,7 @@ lazy from bridge.servers.vault import Vault
 lazy from bridge.servers.vault.leases import IssuedCredential
 
 
-class LeasingKind[S: Source, M: Model](Kind[S, M]):
+class LeasingKind[S: Source, M: Model](Kind[S, M, RoleDocument]):
     """A kind that sends ``Source.request`` with a custody token of its own for each generation."""
 
     def conflicts(self, secrets: Sequence[DesiredSecret], vault: VaultSettings) -> KeyErrors:

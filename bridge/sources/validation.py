@@ -19,8 +19,7 @@ def template_config_errors(secret: Mapping[str, Any]) -> KeyErrors:
         if key in secret:
             yield (key,), "`template` defines the whole content: leave this out"
     text = secret["template"]
-    error = template_error(text) if isinstance(text, str) else ""
-    if error:
+    if isinstance(text, str) and (error := template_error(text)):
         yield ("template",), error
 
 

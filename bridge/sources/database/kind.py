@@ -19,7 +19,7 @@ from bridge.model.text.statements import (
     statements_close_connections,
 )
 from bridge.model.vault.policy_rule import Rule
-from bridge.model.versions.documents import Document, RoleDocument
+from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import (
     MIN_OUTAGE_TOLERANCE,
@@ -60,24 +60,29 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         """Return the role."""
         return DatabaseRole(namespace, section.mount, section.role)
 
-    def read_metadata(self, vault: Vault, source: DatabaseRole, *, with_retries: bool) -> Document:
+    def read_metadata(
+        self, vault: Vault, source: DatabaseRole, *, with_retries: bool
+    ) -> RoleDocument:
         """Return the role's lease durations."""
         return vault.leases.role(source, with_retries=with_retries)
 
     def rules(self, source: DatabaseRole) -> tuple[Rule, ...]:
         """Return the rules for the bridge's own token, which creates no credential itself."""
-        api_path = f"{source.mount}/roles/{source.role}"
-        role_rule = Rule(api_path, ("read",), "read the role's TTLs")
-        return (role_rule, policy_rule_to_read_mount_ttls(source))
+        return (
+            Rule(f"{source.mount}/roles/{source.role}", ("read",), "read the role's TTLs"),
+            policy_rule_to_read_mount_ttls(source),
+        )
 
     def check(
-        self, vault: Vault, source: DatabaseRole, document: Document, desired: Desired, now: float
+        self,
+        vault: Vault,
+        source: DatabaseRole,
+        document: RoleDocument,
+        desired: Desired,
+        now: float,
     ) -> Iterator[Finding]:
         """Report on the lifetime and revocation of leases, and on incomplete logins."""
-        if not isinstance(document, RoleDocument):
-            return
         yield from check_username_and_password(source, desired)
-        definition = vault.leases.roles.definition(source)
         limits = [max_ttl_of_role_mount(vault, source), *custody_token_ttl_limits(vault)]
 
         where = config_keys_of(source, desired) or str(source)
@@ -99,11 +104,17 @@ class Database(LeasingKind[DatabaseRole, DatabaseSection]):
         yield from check_mongodb_revocation_database(
             source, UserLocation.read(document.user_location), where
         )
-        yield from check_revocation_statements(source, definition, where)
+        yield from check_revocation_statements(source, vault.leases.roles.definition(source), where)
 
 
 _ACL_RULE = re.compile(r'(^|")(\+@?[a-z][\w|.-]*|allcommands)("|$)', re.IGNORECASE | re.MULTILINE)
 """An ACL rule of Redis or Valkey."""
+
+_HOW_TO_CLOSE_CONNECTIONS: Mapping[Dialect | None, str] = {
+    Dialect.MYSQL: "drop the user and then run `KILL USER '{{name}}'` (MariaDB), or a procedure"
+    " that runs `KILL` for them (MySQL)",
+    Dialect.POSTGRESQL: f"run `{TERMINATE_CONNECTIONS_SQL}` and then drop the user",
+}
 
 
 def check_revocation_statements(
@@ -122,25 +133,15 @@ def check_revocation_statements(
         return
     if "{{" not in creation and _ACL_RULE.search(creation):
         return  # Redis and Valkey close the connections of a deleted user
-    if revocation.dialect == Dialect.MYSQL:
-        remedy = (
-            "let the role's `revocation_statements` drop the user and then run"
-            " `KILL USER '{{name}}'` (MariaDB), or a procedure that runs `KILL` for them (MySQL)"
+    if remedy := _HOW_TO_CLOSE_CONNECTIONS.get(revocation.dialect):
+        message = (
+            f"revoking a lease of {source} leaves its connections open, and they may still read and"
+            f" write: let the role's `revocation_statements` {remedy}"
         )
-    elif revocation.dialect == Dialect.POSTGRESQL:
-        remedy = (
-            "let the role's `revocation_statements` run "
-            f"`{TERMINATE_CONNECTIONS_SQL}` and then drop the user"
-        )
+        yield Finding(Level.WARNING, where, message)
     else:
         message = f"not checked: whether revoking a lease of {source} closes its open connections"
         yield Finding(Level.NOTE, where, message)
-        return
-    message = (
-        f"revoking a lease of {source} leaves its connections open, and they may still read and"
-        f" write: {remedy}"
-    )
-    yield Finding(Level.WARNING, where, message)
 
 
 def check_role_ttls(

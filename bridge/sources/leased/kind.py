@@ -15,7 +15,7 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.leased import UserLocation
 from bridge.model.text.statements import Revocation
 from bridge.model.vault.policy_rule import Rule
-from bridge.model.versions.documents import Document, RoleDocument
+from bridge.model.versions.documents import RoleDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import check_username_and_password, rounded_up_duration
 from bridge.sources.database.kind import (
@@ -91,7 +91,9 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
             ready_after=section.ready_after,
         )
 
-    def read_metadata(self, vault: Vault, source: LeasedPath, *, with_retries: bool) -> Document:
+    def read_metadata(
+        self, vault: Vault, source: LeasedPath, *, with_retries: bool
+    ) -> RoleDocument:
         """Return the role's lease durations, if the engine has roles and keeps them there."""
         roles = vault.leases.roles
         roles.require_role_in_bridge_namespace(source, retry=with_retries)
@@ -99,17 +101,11 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
             role = roles.find(source, api_path, with_retries=with_retries)
             if role is None:
                 continue
-            has_ttls = all(
-                isinstance(role.get(key), int | float) for key in ("default_ttl", "max_ttl")
-            )
-            return (
-                roles.capped_ttls(source, api_path, role, with_retries=with_retries)
-                if has_ttls
-                else _UNKNOWN_TTLS
-            )
-        roles.issuing_http_methods(
-            source, with_retries=with_retries
-        )  # raises if nothing serves the path
+            if all(isinstance(role.get(key), int | float) for key in ("default_ttl", "max_ttl")):
+                return roles.capped_ttls(source, api_path, role, with_retries=with_retries)
+            return _UNKNOWN_TTLS
+        # This raises if nothing serves the path.
+        roles.issuing_http_methods(source, with_retries=with_retries)
         return _UNKNOWN_TTLS
 
     def accept(self, vault: Vault, source: Source, issued: IssuedCredential) -> NewCredential:
@@ -133,7 +129,7 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
         return (*rules, policy_rule_to_read_mount_ttls(source)) if rules else ()
 
     def check(
-        self, vault: Vault, source: LeasedPath, document: Document, desired: Desired, now: float
+        self, vault: Vault, source: LeasedPath, document: RoleDocument, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report a wrong HTTP method and short leases, and note what cannot be checked yet."""
         where = config_keys_of(source, desired)
@@ -150,7 +146,7 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
             yield Finding(Level.ERROR, where, message, Exit.HELD)
             return
         unknown = "whether it accepts the request and has the fields that are used"
-        if isinstance(document, RoleDocument) and document != _UNKNOWN_TTLS:
+        if document != _UNKNOWN_TTLS:
             yield from check_role_ttls(source, document, desired)
             location = UserLocation.read(document.user_location)
             yield from check_mongodb_revocation_database(source, location, where)
@@ -165,7 +161,7 @@ class GenericLeasingKind(LeasingKind[LeasedPath, LeasedSection]):
 def _check_for_fields_split_across_secrets(
     source: LeasedPath, desired: Desired
 ) -> Iterator[Finding]:
-    names = {secret.name for secret in desired.secrets if secret.source == source}
+    names = {secret.name for secret in desired.secrets_by_source.get(source, ())}
     for hold in holds_for_fields_split_across_secrets(desired):
         if hold.secret in names:
             yield Finding(Level.ERROR, f"secrets.{hold.secret}", hold.message, Exit.HELD)

@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
+from itertools import product
 from urllib.parse import urlsplit
 
 from cryptography import x509
@@ -102,16 +103,10 @@ def name_forbidden_by_constraints(
 ) -> str | None:
     """Return a host name or an IP address that an issuer's name constraints rule out."""
     names = [(x509.DNSName, host) for host in hosts] + [(x509.IPAddress, ip) for ip in addresses]
-    for extension in _extensions(issuer):
-        if isinstance(extension, x509.NameConstraints):
-            return next(
-                (
-                    text
-                    for name_type, text in names
-                    if _constraints_forbid_name(extension, name_type, text)
-                ),
-                None,
-            )
+    constraints = (each for each in _extensions(issuer) if isinstance(each, x509.NameConstraints))
+    for constraint, (name_type, text) in product(constraints, names):
+        if _constraints_forbid_name(constraint, name_type, text):
+            return text
     return None
 
 

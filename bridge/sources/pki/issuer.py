@@ -68,13 +68,11 @@ def revoked_subject_in_issuer_chain(vault: Vault, source: PkiRole, fingerprint: 
     key = source.namespace, source.mount, fingerprint
     if key not in _CACHED_ISSUERS:
         # Search all issuers of the mount. Their list needs no policy rule.
-        references: Sequence[str] = ()
         with suppress(VaultRefused):  # the mount is gone, or has no issuer
-            references = vault.list_keys(source, f"{source.mount}/issuers")
-        for reference in references:
-            with suppress(VaultRefused):
-                entry = vault.read(source, f"{source.mount}/issuer/{reference}", with_retries=True)
-                _parse_and_cache_issuer_chain(entry, source, reference)
+            for reference in vault.list_keys(source, f"{source.mount}/issuers"):
+                with suppress(VaultRefused):
+                    entry = vault.read(source, f"{source.mount}/issuer/{reference}")
+                    _parse_and_cache_issuer_chain(entry, source, reference)
     issuer = _CACHED_ISSUERS.get(key)
     if issuer is None:
         return None

@@ -20,7 +20,7 @@ from bridge.model.reporting.findings import Finding, Level
 from bridge.model.stored.leased import Leased
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.vault.policy_rule import Rule
-from bridge.model.versions.documents import Document, IssuerDocument
+from bridge.model.versions.documents import IssuerDocument
 from bridge.model.versions.source import Source
 from bridge.sources.checks import MIN_OUTAGE_TOLERANCE, check_capabilities, rounded_up_duration
 from bridge.sources.kind import InUse, Kind, PreparedCredential, config_keys_of
@@ -86,7 +86,7 @@ class PkiSection(ModelWithRules):
             yield ("common_name",), message
 
 
-class Pki(Kind[PkiRole, PkiSection]):
+class Pki(Kind[PkiRole, PkiSection, IssuerDocument]):
     """A leased source without leases: each generation is a certificate with its private key."""
 
     describes: ClassVar[str] = "A certificate from the PKI engine, renewed before it expires."
@@ -111,7 +111,7 @@ class Pki(Kind[PkiRole, PkiSection]):
             issuer_ref=section.issuer_ref or "",
         )
 
-    def read_metadata(self, vault: Vault, source: PkiRole, *, with_retries: bool) -> Document:
+    def read_metadata(self, vault: Vault, source: PkiRole, *, with_retries: bool) -> IssuerDocument:
         """Return the role's issuer."""
         return requests.read_signing_issuer(vault, source, with_retries=with_retries)
 
@@ -145,13 +145,7 @@ class Pki(Kind[PkiRole, PkiSection]):
 
     def revoke(self, vault: Vault, source: PkiRole, leased: Leased) -> None:
         """Revoke the certificate by its serial number."""
-        try:
-            requests.revoke(vault, source, leased.serial)
-        except VaultRefused as error:
-            if error.reason != Reason.REVOCATION_FAILED:
-                raise
-            message = f"{error}, so it cannot be revoked and is valid until {leased.expires}"
-            raise VaultRefused(error.reason, message) from None
+        requests.revoke(vault, source, leased.serial, valid_until=leased.expires)
 
     def rules(self, source: PkiRole) -> tuple[Rule, ...]:
         """Return the rules for the bridge's own token, with the parameters that it can send."""
@@ -167,11 +161,9 @@ class Pki(Kind[PkiRole, PkiSection]):
         )
 
     def check(
-        self, vault: Vault, source: PkiRole, document: Document, desired: Desired, now: float
+        self, vault: Vault, source: PkiRole, document: IssuerDocument, desired: Desired, now: float
     ) -> Iterator[Finding]:
         """Report whatever would keep a certificate from being issued, accepted or renewed."""
-        if not isinstance(document, IssuerDocument):
-            return
         where = config_keys_of(source, desired)
         optional = policy_rule_to_read_mount_ttls(source)  # a role may set both TTLs itself
         needed = tuple(rule for rule in self.rules(source) if rule != optional)
@@ -231,7 +223,7 @@ def check_new_certificate_would_be_valid(
 
 def check_keystore_passwords(source: PkiRole, desired: Desired) -> Iterator[Finding]:
     """Report the keystores whose password cannot be used."""
-    for secret in (secret for secret in desired.secrets if secret.source == source):
+    for secret in desired.secrets_by_source.get(source, ()):
         try:
             issuing.read_keystore_passwords(secret.content)
         except VaultRefused as error:
@@ -240,7 +232,7 @@ def check_keystore_passwords(source: PkiRole, desired: Desired) -> Iterator[Find
 
 def check_private_key_has_certificate(source: PkiRole, desired: Desired) -> Iterator[Finding]:
     """Report a secret with a private key but no certificate; each secret gets its own pair."""
-    for secret in (secret for secret in desired.secrets if secret.source == source):
+    for secret in desired.secrets_by_source.get(source, ()):
         with suppress(ContentRefused):  # reported with the configuration
             baseline, other_key, other_certificate = (
                 _render_with_one_field_changed(secret.content, changed)
@@ -270,7 +262,7 @@ def check_certificate_lifetime(
 ) -> Iterator[Finding]:
     """Report whether the time from a renewal to the expiry outlasts two rolls and an outage."""
     needed = 2 * desired.rollout.timeout + MIN_OUTAGE_TOLERANCE
-    for secret in (secret for secret in desired.secrets if secret.source == source):
+    for secret in desired.secrets_by_source.get(source, ()):
         where, remaining = f"secrets.{secret.name}", secret.lease.rotate_before * lifetime
         if source.ttl > lifetime:
             message = (

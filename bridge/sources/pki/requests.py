@@ -12,6 +12,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.leased import certificate_labels
 from bridge.model.text.times import exact_timestamp, parse_seconds
 from bridge.model.versions.documents import IssuerDocument
+from bridge.model.versions.labels import EXPIRES
 from bridge.sources.checks import rounded_up_duration
 from bridge.sources.kind import NewCredential
 from bridge.sources.pki.source import FIELDS, PkiRole
@@ -105,19 +106,23 @@ def issue(vault: Vault, source: PkiRole, issuer: str, created: str) -> NewCreden
     def let_go() -> None:
         if source.revoke:
             with suppress(VaultError):  # its key was never stored, so it is of no use anyway
-                revoke(vault, source, serial)
+                revoke(vault, source, serial, valid_until=labels[EXPIRES])
 
     labels = certificate_labels(source.role, serial, float(data["expiration"]), issuer)
     return NewCredential({name: data[name] for name in FIELDS}, created, labels, let_go)
 
 
-def revoke(vault: Vault, source: PkiRole, serial: str) -> None:
+def revoke(vault: Vault, source: PkiRole, serial: str, *, valid_until: str) -> None:
     """Revoke a certificate; ``RevocationFailed`` means that no later try can succeed."""
     try:
         response = vault.write(source, f"{source.mount}/revoke", {"serial_number": serial})
     except VaultRefused as error:
         if _NOT_STORED.search(error.message):
-            raise VaultRefused(Reason.REVOCATION_FAILED, f"Vault has not stored {serial}") from None
+            raise VaultRefused(
+                Reason.REVOCATION_FAILED,
+                f"Vault has not stored {serial}, so it cannot be revoked and is valid until"
+                f" {valid_until}",
+            ) from None
         raise
     if not response.get("revocation_time"):  # Vault also answers with a success if it declines
         message = f"Vault has not revoked {serial}"

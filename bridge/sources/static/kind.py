@@ -19,7 +19,7 @@ from bridge.model.stored.leased import Leased
 from bridge.model.text.statements import statements_close_connections
 from bridge.model.text.times import parse_nanoseconds, timestamp
 from bridge.model.vault.policy_rule import Rule
-from bridge.model.versions.documents import NEVER_ROTATED, Document, StaticDocument
+from bridge.model.versions.documents import NEVER_ROTATED, StaticDocument
 from bridge.model.versions.labels import ROLE
 from bridge.model.versions.source import Identity, Source
 from bridge.sources.checks import (
@@ -49,7 +49,7 @@ class StaticSection(Model):
     """Two static roles, so that the old and the new credential are valid together; or one."""
 
 
-class Static(Kind[StaticRoles, StaticSection]):
+class Static(Kind[StaticRoles, StaticSection, StaticDocument]):
     """A leased source without leases: each generation is the password of one of its roles.
 
     A password stays valid until the next rotation of its role. So the bridge revokes the former
@@ -78,7 +78,9 @@ class Static(Kind[StaticRoles, StaticSection]):
                     )
                     yield ("secrets", secret.name, "static", "roles"), message
 
-    def read_metadata(self, vault: Vault, source: StaticRoles, *, with_retries: bool) -> Document:
+    def read_metadata(
+        self, vault: Vault, source: StaticRoles, *, with_retries: bool
+    ) -> StaticDocument:
         """Return when each role was rotated, and when Vault rotates it next."""
         return vault.statics.roles(source, with_retries=with_retries)
 
@@ -141,19 +143,20 @@ class Static(Kind[StaticRoles, StaticSection]):
         )
 
     def check(
-        self, vault: Vault, source: StaticRoles, document: Document, desired: Desired, now: float
+        self,
+        vault: Vault,
+        source: StaticRoles,
+        document: StaticDocument,
+        desired: Desired,
+        now: float,
     ) -> Iterator[Finding]:
         """Report whether the old and the new password can be valid together."""
-        if isinstance(document, StaticDocument):
-            yield from check_static_roles(source, document, desired)
-            yield from check_capabilities(
-                vault, config_keys_of(source, desired), self.rules(source)
-            )
+        where = config_keys_of(source, desired)
+        yield from check_static_roles(source, document, desired)
+        yield from check_capabilities(vault, where, self.rules(source))
         if len(source.roles) > 1:
             yield from check_username_and_password(source, desired)
-            yield from _check_rotation_closes_connections(
-                vault, source, config_keys_of(source, desired)
-            )
+            yield from _check_rotation_closes_connections(vault, source, where)
 
 
 def _check_rotation_closes_connections(
@@ -180,7 +183,7 @@ def check_static_roles(
 ) -> Iterator[Finding]:
     """Report whether the old and the new password can be valid together."""
     timeout = desired.rollout.timeout
-    for secret in (secret for secret in desired.secrets if secret.source == source):
+    for secret in desired.secrets_by_source.get(source, ()):
         where, rules = f"secrets.{secret.name}", secret.lease
         yield from _check_never_rotated_roles(source, document, where)
         if len(source.roles) == 1:

@@ -101,10 +101,10 @@ class StaticRoles(RoleSet):
         name = leased.role if leased else ""
         role = document.roles.get(name) if isinstance(document, StaticDocument) else None
         if role is None:  # the roles cannot be read, or this one has left the configuration
-            unreadable = document if isinstance(document, Unreadable) else None
-            reason = unreadable.reason if unreadable else Reason.UNMAPPED
-            message = unreadable.message if unreadable else f"{name} is not in the configuration"
-            return CredentialState(None, unknown=Unknown(reason, message))
+            unknown = Unknown(Reason.UNMAPPED, f"{name} is not in the configuration")
+            if isinstance(document, Unreadable):
+                unknown = Unknown(document.reason, document.message)
+            return CredentialState(None, unknown=unknown)
         rotated = parse_nanoseconds(role.rotated)
         created = parse_nanoseconds(version.identity.created)
         # An earlier rotation than the password's own means a stale read, or a restored Vault.

@@ -35,7 +35,7 @@ def test_the_expiry_of_an_issuer_is_read_in_both_notations(year: int) -> None:
 
 def test_a_revocation_that_vault_declines_with_a_success_is_a_failure() -> None:
     with pytest.raises(VaultRefused, match="has not revoked 01"):
-        requests.revoke(Mock(write=Mock(return_value={})), REVOKES, "01")
+        requests.revoke(Mock(write=Mock(return_value={})), REVOKES, "01", valid_until="")
 
 
 def test_a_refused_lookup_does_not_count_as_valid() -> None:
