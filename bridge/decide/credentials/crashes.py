@@ -132,8 +132,7 @@ def crashes_persist_after_reissue(failed: SecretVersion, context: Context) -> bo
     for version in swarm.versions_of(context.instance, failed.secret):
         if any(repeatedly_failing_tasks(version, swarm, context.now)):
             return True  # also while the rollback to it is open
-        users = swarm.health_of_users(version.id, context.now)
-        if any(health.crashes_after_rollout_or_deploy(version) for health in users):
+        if is_stalled_by_crashes(version, (), swarm, context.now):
             return True
     return False
 

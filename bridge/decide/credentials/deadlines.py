@@ -32,6 +32,7 @@ from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import group_by_key
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import timestamp
 from bridge.model.vault.view import ALL_SECRETS, NOT_QUERIED, VaultErrors
 from bridge.model.versions.documents import Unreadable
@@ -350,7 +351,6 @@ A renewal is due when two thirds are left.
 _ALARM_REASONS = frozenset((Reason.LEASE_ENDING, Reason.LEASE_UNSTABLE))
 _ALARM_NOW = -inf
 _NO_ALARM = inf
-_MAX_NAMES_IN_MESSAGE = 5
 _HOUR = 3600.0
 
 
@@ -433,12 +433,9 @@ def _expiry_alarm_holds(alike: Sequence[CredentialDeadline], context: Context) -
         )
         return
     names = [deadline.service or "its alias" for deadline in alike]
-    holders = ", ".join(names[:_MAX_NAMES_IN_MESSAGE])
-    if names[_MAX_NAMES_IN_MESSAGE:]:
-        holders += f" and {len(names) - _MAX_NAMES_IN_MESSAGE} more"
     message = (
         f"the credential of {first.generation.stored.docker_name} {_expiry_text(first, context)},"
-        f" and {holders} still {'have' if names[1:] else 'has'} it"
+        f" and {abbreviated_list(names)} still {'have' if names[1:] else 'has'} it"
     )
     if obstacle:
         message += f"; {obstacle.text}"

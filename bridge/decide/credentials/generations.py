@@ -9,7 +9,7 @@ lease of its own. This module calls the others in order:
 4. ``renew`` keeps each generation valid while it is needed, and ``revoke`` retires it afterwards.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context
@@ -127,8 +127,8 @@ def with_credentials_to_issue(
                 result, for_scheduling[target.secret.name], context
             )
             result = with_static_roles_of_one_user_held(result, context)
-        former = _former_source_generations(target, generations)
-        if former:
+
+        if former := _former_source_generations(target, generations):
             result = with_former_role_generations(result, former)
         if lapsed := generation_ids_presumed_expired(
             generations.get(target.secret.name, ()), context
@@ -166,8 +166,6 @@ def _generations_that_determine_next_rotation(
 def _former_source_generations(target: SecretTarget, generations: Generations) -> list[Generation]:
     """Return the generations that come from a source that the secret had before."""
     former = {version.id for version in target.others if version.leased}
-    if not former:
-        return []
     return [g for g in generations.get(target.secret.name, ()) if g.stored.id in former]
 
 
@@ -316,33 +314,28 @@ _REVOCATION_STEPS = frozenset(
 )
 
 
-def _refused_revocation_holds(decision: Decision, context: Context) -> list[Hold]:
-    """Return a hold for each planned revocation whose previous attempt Vault has refused.
+def _refused_revocation_holds(decision: Decision, context: Context) -> Iterator[Hold]:
+    """Yield a hold for each planned revocation whose previous attempt Vault has refused.
 
     Refused renewals are reported in ``renew.py`` instead.
     """
-    holds: list[Hold] = []
     for chain in decision.chains:
         action = chain[-1]
         if not isinstance(action, TendGeneration) or action.step not in _REVOCATION_STEPS:
             continue
         backoff = context.memory.backoffs.get(backoff_key_of(action))
         if backoff and not backoff.passes:
-            message = f"the bridge cannot {action.summary}: {backoff.message}"
-            hold = Hold(
+            yield Hold(
                 secret=action.secret,
                 reason=Reason.REVOCATION_FAILED,
-                message=message,
+                message=f"the bridge cannot {action.summary}: {backoff.message}",
                 cause=backoff.reason,
                 version_id=action.secret_id,
             )
-            holds.append(hold)
-    return holds
 
 
-def _unreadable_rotate_on_holds(context: Context) -> list[Hold]:
-    """Return a hold for each ``rotate_on`` path that cannot be read."""
-    holds: list[Hold] = []
+def _unreadable_rotate_on_holds(context: Context) -> Iterator[Hold]:
+    """Yield a hold for each ``rotate_on`` path that cannot be read."""
     for secret in context.desired.secrets:
         path = secret.lease.rotate_on
         document = context.vault.paths.get(path) if path else None
@@ -352,5 +345,4 @@ def _unreadable_rotate_on_holds(context: Context) -> list[Hold]:
             and document.reason != Reason.PATH_MISSING
         ):
             message = f"lease.rotate_on: {document.message}"
-            holds.append(Hold(secret=secret.name, reason=document.reason, message=message))
-    return holds
+            yield Hold(secret=secret.name, reason=document.reason, message=message)

@@ -12,11 +12,11 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
-    lease_renewal_action,
+    failure_of,
     vault_role_of_lease,
 )
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.actions import CredentialStep, backoff_key_of
+from bridge.model.cycle.actions import CredentialStep
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
@@ -113,9 +113,7 @@ def _lease_lifetime(generation: Generation, context: Context) -> Lifetime:
         (CredentialStep.RENEW_CUSTODY, generation.custody),
     )
     for step, life in renewals:
-        backoff = context.memory.backoffs.get(
-            backoff_key_of(replace(lease_renewal_action(version), step=step))
-        )
+        backoff = failure_of(step, version, context)
         if (
             backoff
             and life
@@ -132,11 +130,10 @@ def _lifetime_without_renewal(
 ) -> Lifetime:
     if life is None:
         return Lifetime(lookup_failure=failure)
-    has_expired = life.expires_at <= context.now
     return Lifetime(
         expires_at=life.expires_at,
         length=life.granted,
-        is_invalid=has_expired,
+        is_invalid=life.expires_at <= context.now,
         lookup_failure=failure,
     )
 

@@ -28,11 +28,11 @@ from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
     NextStep,
+    plan_label_write,
     vault_role_of_lease,
 )
-from bridge.decide.decision import EMPTY_DECISION, Decision, each_action_in_own_chain
+from bridge.decide.decision import EMPTY_DECISION, Decision
 from bridge.model.advice.step import Shell, Step
-from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Owner, Reason
@@ -112,10 +112,8 @@ def plan_recording_location_of_db_user(generation: Generation, context: Context)
     location = replace(recorded or current, keeps_sessions_on=current.keeps_sessions_on)
     if location == recorded:
         return EMPTY_DECISION
-    put = {USER_LOCATION: location.write()}
     why = "its role's connection and revocation are recorded"
-    note = Annotate.for_version(version, reason=Reason.LEASE_KEPT, why=why, put=put)
-    return Decision(chains=each_action_in_own_chain(note))
+    return plan_label_write(version, Reason.LEASE_KEPT, why, put={USER_LOCATION: location.write()})
 
 
 def next_step_for_undropped_db_user(generation: Generation, context: Context) -> NextStep | None:
@@ -150,12 +148,8 @@ def next_step_for_undropped_db_user(generation: Generation, context: Context) ->
         return None
     # A later correction of the role no longer reaches this user.
     hold = hold_for_undropped_db_user(version, WhyUserSurvivesRevocation(miss.why))
-    mark = Annotate.for_version(
-        version, reason=hold.reason, why=hold.message, put={USER_LEFT: miss.why}
-    )
-    return NextStep(
-        _DROP_USER_BY_HAND, decision=Decision(chains=each_action_in_own_chain(mark), holds=(hold,))
-    )
+    mark = plan_label_write(version, hold.reason, hold.message, put={USER_LEFT: miss.why})
+    return NextStep(_DROP_USER_BY_HAND, decision=mark + Decision(holds=(hold,)))
 
 
 _DROP_USER_BY_HAND = "somebody must drop its user"
@@ -249,9 +243,10 @@ def next_step_to_note_unconfirmed_user(
         return None
     why = f"the user {user.name} may still {'log in' if user.may_log_in else 'have open sessions'}"
     put = unconfirmed_users_label((*_noted_users(newest), user))
-    note = Annotate.for_version(newest, reason=Reason.REVOCATION_FAILED, why=why, put=put)
-    decision = Decision(chains=each_action_in_own_chain(note), is_credential_retiring=True)
-    return NextStep("its user is noted", decision=decision)
+    note = plan_label_write(
+        newest, Reason.REVOCATION_FAILED, why, put=put, is_credential_retiring=True
+    )
+    return NextStep("its user is noted", decision=note)
 
 
 def label_of_inherited_users(versions: Iterable[SecretVersion]) -> dict[str, str]:

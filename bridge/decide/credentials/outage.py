@@ -24,12 +24,16 @@ from bridge.decide.credentials.stage import (
     Generation,
     GenerationStage,
     generation_of,
-    lease_renewal_action,
     remembered_expiry,
 )
 from bridge.decide.decision import Decision, actions_in
 from bridge.model.configuration.desired import LeaseRules
-from bridge.model.cycle.actions import Annotate, CredentialStep, TendGeneration, backoff_key_of
+from bridge.model.cycle.actions import (
+    Action,
+    Annotate,
+    CredentialStep,
+    TendGeneration,
+)
 from bridge.model.cycle.plan import Plan, only_keeps_credentials_valid
 from bridge.model.cycle.world import LastRead
 from bridge.model.reporting.outage import CredentialDuringOutage
@@ -92,9 +96,12 @@ def plan_renewals_in_swarm_outage(version: SecretVersion, context: Context) -> D
     chains = [chain for chain in decision.chains if only_keeps_credentials_valid(chain)]
     if _is_lease_shortened_to_grace(generation, context):
         # Let the lease expire, but still renew its custody token, which would end it earlier.
-        skipped = backoff_key_of(lease_renewal_action(version))
-        chains = [chain for chain in chains if backoff_key_of(chain[0]) != skipped]
+        chains = [chain for chain in chains if not _renews_lease(chain[0])]
     return Decision(chains=tuple(chains), wake=decision.wake)
+
+
+def _renews_lease(action: Action) -> bool:
+    return isinstance(action, TendGeneration) and action.step == CredentialStep.RENEW_LEASE
 
 
 def _is_lease_shortened_to_grace(generation: Generation, context: Context) -> bool:

@@ -19,12 +19,12 @@ from bridge.decide.credentials.orphaned_users import (
     why_user_survives_revocation,
 )
 from bridge.decide.credentials.revoke import (
-    action_to_mark_credential_ended,
     clean_up_after_lease,
     hold_for_recorded_failure,
     hold_if_due_revocation_is_skipped,
     ids_safe_to_retire,
     is_revocation_requested,
+    plan_end_of_credential,
     plan_label_of_failed_revocation,
     plan_retirement,
     step_for_retiring_generation,
@@ -39,7 +39,7 @@ from bridge.decide.credentials.stage import (
     GenerationStage,
     NextStep,
     lease_action,
-    lease_renewal_action,
+    plan_label_write,
     why_credential_was_lost,
 )
 from bridge.decide.credentials.usable import may_still_work
@@ -50,7 +50,7 @@ from bridge.decide.decision import (
     merge_decisions,
 )
 from bridge.decide.versions.target import SecretTarget
-from bridge.model.cycle.actions import Annotate, CredentialStep, TendGeneration
+from bridge.model.cycle.actions import CredentialStep
 from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.reasons import Reason
 from bridge.model.stored.requests import pause_of
@@ -244,13 +244,11 @@ def _next_step_for_non_working_credential(
     the lease while services use the credential, and retires it afterwards.
     """
     version, now = generation.stored, context.now
+    why = why_credential_was_lost(generation)
     if version.leased and not version.leased.dead:
         # The evidence is only in memory, and a restart must not bring the credential back.
-        why, put = why_credential_was_lost(generation), {DEAD: generation.dead}
-        mark = Annotate.for_version(version, reason=Reason.LEASE_VANISHED, why=why, put=put)
-        return NextStep(
-            "services leave it", why=why, decision=Decision(chains=each_action_in_own_chain(mark))
-        )
+        mark = plan_label_write(version, Reason.LEASE_VANISHED, why, put={DEAD: generation.dead})
+        return NextStep("services leave it", why=why, decision=mark)
     if generation.unknown:
         return NextStep("it is looked up again")
     if may_retire:
@@ -258,21 +256,17 @@ def _next_step_for_non_working_credential(
     # Open connections may still work, and the expiry of the lease would close them (I4).
     _, renewal = _plan_lease_renewal(generation, now)
     decision = _plan_custody_token_renewal(generation, now) + renewal
-    return NextStep("services leave it", why=why_credential_was_lost(generation), decision=decision)
+    return NextStep("services leave it", why=why, decision=decision)
 
 
 def _lease_condition(
     generation: Generation, next_step: NextStep, context: Context
 ) -> LeaseCondition:
     lease, custody, leased = generation.lease, generation.custody, generation.stored.leased
-    lease_expiry = 0.0
-    if lease:
-        lease_expiry = lease.expires_at
-    elif generation.unknown:
-        lease_expiry = generation.unknown.expires_at
+    last_answer = lease or generation.unknown
     return LeaseCondition(
         version=generation.stored.identity.version,
-        lease_expires_at=lease_expiry or None,
+        lease_expires_at=(last_answer.expires_at or None) if last_answer else None,
         custody_expires_at=custody.expires_at if custody else None,
         max_expiry=generation.expiry_to_report(generation.max_expiry),
         next=next_step.following,
@@ -313,7 +307,8 @@ def _renewals_and_next_step(
     if generation.ready_at:
         decision += Decision(wake=(generation.ready_at,))
     ending = generation.stored.identity.source.invalidation
-    unrenewable_expiry = _expiry_if_not_renewable(generation)
+    lease = generation.lease
+    unrenewable_expiry = lease.expires_at if lease and not lease.renewable else None
     if not newest:
         is_used = generation.stored.id in context.swarm.used_secret_ids
         until = "no task uses it" if is_used else "a newer one is confirmed"
@@ -332,12 +327,6 @@ def _renewals_and_next_step(
     if unrenewable_expiry:
         return NextStep("its credential expires", unrenewable_expiry, decision=decision)
     return NextStep("its lease is renewed", lease_at, decision=decision)
-
-
-def _expiry_if_not_renewable(generation: Generation) -> float | None:
-    """Return the expiry of a credential that cannot be renewed; None for any other."""
-    lease = generation.lease
-    return lease.expires_at if lease and not lease.renewable else None
 
 
 def _next_step_announcing_rotation(
@@ -367,16 +356,8 @@ def _plan_custody_token_renewal(generation: Generation, now: float) -> Decision:
         hold = Hold(secret=version.secret, reason=Reason.FOREIGN_LEASE, message=message)
         return Decision(holds=(hold,))
     if custody and custody.period:
-        retry_pause = _max_seconds_between_renewal_attempts(custody, now)
-        why = "the token is due for renewal"
-        renew = lease_action(
-            version,
-            CredentialStep.RENEW_CUSTODY,
-            Reason.LEASE_KEPT,
-            why,
-            max_retry_delay=retry_pause,
-        )
-        return _renewal_if_due(renew, _next_renewal_time(version, custody), now)
+        renew_at = _next_renewal_time(version, custody)
+        return _renewal_if_due(CredentialStep.RENEW_CUSTODY, version, custody, renew_at, now)
     return EMPTY_DECISION
 
 
@@ -396,11 +377,7 @@ def _plan_lease_renewal(generation: Generation, now: float) -> tuple[float | Non
             renew_at = min(renew_at, generation.renewals_in_doubt_since + _TTL_ROUNDING_MARGIN)
         if generation.renewal_error:
             renew_at = min(renew_at, now)  # only another try shows that the cause is gone
-        decision = _renewal_if_due(
-            lease_renewal_action(version, _max_seconds_between_renewal_attempts(lease, now)),
-            renew_at,
-            now,
-        )
+        decision = _renewal_if_due(CredentialStep.RENEW_LEASE, version, lease, renew_at, now)
     if generation.renewal_error:
         message = f"the lease of {version.docker_name} is not renewed: {generation.renewal_error}"
         hold = Hold(secret=version.secret, reason=Reason.RENEWAL_FAILED, message=message)
@@ -408,13 +385,16 @@ def _plan_lease_renewal(generation: Generation, now: float) -> tuple[float | Non
     return renew_at, decision
 
 
-def _renewal_if_due(renewal: TendGeneration, at: float, now: float) -> Decision:
-    return Decision(chains=each_action_in_own_chain(renewal)) if now >= at else Decision(wake=(at,))
-
-
-def _max_seconds_between_renewal_attempts(life: Life, now: float) -> float:
-    """Return the longest pause between two attempts to renew a lease or token."""
-    return max(1.0, (life.expires_at - now) / 8)
+def _renewal_if_due(
+    step: CredentialStep, version: SecretVersion, life: Life, at: float, now: float
+) -> Decision:
+    """Return the renewal of a lease or token, or else a wake-up for its time ``at``."""
+    if now < at:
+        return Decision(wake=(at,))
+    why = f"the {'lease' if step == CredentialStep.RENEW_LEASE else 'token'} is due for renewal"
+    longest_pause = max(1.0, (life.expires_at - now) / 8)
+    renewal = lease_action(version, step, Reason.LEASE_KEPT, why, max_retry_delay=longest_pause)
+    return Decision(chains=each_action_in_own_chain(renewal))
 
 
 def _next_renewal_time(version: SecretVersion, life: Life) -> float:
@@ -440,9 +420,7 @@ def _next_step_for_unconfirmed_or_foreign_lease(
         return NextStep("it is looked up again")
     if may_retire:
         why = "its lease is not this bridge's, and nothing uses it"
-        decision = Decision(
-            chains=each_action_in_own_chain(action_to_mark_credential_ended(version, now, why))
-        )
+        decision = plan_end_of_credential(version, now, why, is_awaited=False)
         return NextStep("its Docker secret is removed", decision=decision)
     message = (
         f"{version.docker_name} is neither renewed nor revoked: its token is not a custody token of"

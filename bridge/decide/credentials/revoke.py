@@ -30,7 +30,14 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.orphaned_users import may_revocation_keep_user
-from bridge.decide.credentials.stage import Generation, GenerationStage, NextStep, lease_action
+from bridge.decide.credentials.stage import (
+    Generation,
+    GenerationStage,
+    NextStep,
+    failure_of,
+    lease_action,
+    plan_label_write,
+)
 from bridge.decide.credentials.usable import (
     has_generation_failed,
     is_rolled_back_by_operator,
@@ -43,11 +50,9 @@ from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import LeaseRules
 from bridge.model.cycle.actions import (
-    Annotate,
     Chain,
     CredentialStep,
     TendGeneration,
-    backoff_key_of,
 )
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -334,10 +339,8 @@ def _retire_without_revoking(version: SecretVersion, now: float) -> NextStep:
 
     The credential must stay valid, because another version holds it too.
     """
-    chain: Chain = (action_to_mark_credential_ended(version, now, SHARED_CREDENTIAL_MESSAGE),)
-    return NextStep(
-        SHARED_CREDENTIAL_MESSAGE, decision=Decision(chains=(chain,), is_credential_retiring=True)
-    )
+    decision = plan_end_of_credential(version, now, SHARED_CREDENTIAL_MESSAGE)
+    return NextStep(SHARED_CREDENTIAL_MESSAGE, decision=decision)
 
 
 def _grace_seconds(version: SecretVersion, rules: LeaseRules) -> float:
@@ -411,8 +414,7 @@ def _next_step_for_retiring_lease(
     is_kept_alive = lease.renewed and lease.expires_at - lease.granted > grace_deadline
     # Shortening is a renewal, which needs the role and the database user to exist. A revocation
     # needs neither, so it takes over if Vault refuses, or keeps failing until the grace is over.
-    shorten = lease_action(version, CredentialStep.SHORTEN, Reason.RETIRING, _UNUSED_MESSAGE)
-    failure = context.memory.backoffs.get(backoff_key_of(shorten))
+    failure = failure_of(CredentialStep.SHORTEN, version, context)
     gave_up = failure and (failure.reason == Reason.VAULT_REFUSED or grace_deadline <= now)
     if lease.renewable and not gave_up and not is_kept_alive:
         grace = _grace_seconds(version, rules)
@@ -465,14 +467,13 @@ def _revoke_or_rotate_after_grace(
     revocation = lease_action(
         version, step, Reason.RETIRING, why, absent=absent, even_used=revoke_first
     )
-    failure = context.memory.backoffs.get(backoff_key_of(revocation))
+    failure = failure_of(step, version, context)
     if failure and failure.reason == Reason.REVOCATION_FAILED:
         put = {UNREVOCABLE: timestamp(now)}
-        note = Annotate.for_version(version, reason=failure.reason, why=failure.message, put=put)
-        return NextStep(
-            "it expires",
-            decision=Decision(chains=each_action_in_own_chain(note), is_credential_retiring=True),
+        note = plan_label_write(
+            version, failure.reason, failure.message, put=put, is_credential_retiring=True
         )
+        return NextStep("it expires", decision=note)
     due = now >= grace_deadline and not frozen
     ending = failure is None or failure.passes  # else it is held until somebody acts
     decision = Decision(
@@ -548,27 +549,29 @@ def clean_up_after_lease(generation: Generation, context: Context, *, is_allowed
     if not is_allowed:
         return NextStep("it is gone in Vault; services leave it")
     foreign = generation.custody is not None and generation.custody.foreign
-    action: TendGeneration | Annotate | None = None
+    decision = Decision(is_credential_retiring=True)
     if generation.lease_gone and generation.custody and not foreign:
         action = lease_action(version, CredentialStep.RELEASE, Reason.RETIRING, "its lease is gone")
+        decision += Decision(chains=each_action_in_own_chain(action))
     elif generation.lease_gone and (generation.custody_gone or foreign):
         why = _WHY_INVALID_MESSAGES[version.identity.source.invalidation]
         if may_revocation_keep_user(version, context.world):
             why += ", but its user may still log in"
-        action = action_to_mark_credential_ended(version, now, why)
-    return NextStep(
-        "its Docker secret is removed",
-        decision=Decision(chains=each_action_in_own_chain(action), is_credential_retiring=True),
-    )
+        decision += plan_end_of_credential(version, now, why)
+    return NextStep("its Docker secret is removed", decision=decision)
 
 
-def action_to_mark_credential_ended(version: SecretVersion, now: float, why: str) -> Annotate:
-    """Return the action that labels a version as ``ended``, so its Docker secret can be removed."""
-    return Annotate.for_version(
-        version,
-        reason=Reason.CREDENTIAL_ENDED,
-        why=why,
-        put={EXPIRED_OR_REVOKED: timestamp(now)},
+def plan_end_of_credential(
+    version: SecretVersion, now: float, why: str, *, is_awaited: bool = True
+) -> Decision:
+    """Plan to label a version as ``ended``, so that its Docker secret can be removed.
+
+    Args:
+        is_awaited: Whether `sync` waits for that.
+    """
+    put = {EXPIRED_OR_REVOKED: timestamp(now)}
+    return plan_label_write(
+        version, Reason.CREDENTIAL_ENDED, why, put=put, is_credential_retiring=is_awaited
     )
 
 
@@ -687,13 +690,11 @@ def plan_label_of_failed_revocation(generation: Generation, context: Context) ->
     reason = Reason.REVOCATION_FAILED
     if not leased.revocation_failed and _is_revocation_failing(generation, context):
         put = {REVOCATION_FAILED: timestamp(context.now)}
-        note = Annotate.for_version(version, reason=reason, why="its revocation fails", put=put)
-    elif leased.revocation_failed and _has_revocation_stopped_failing(generation):
-        why, drop = "its revocation no longer fails", frozenset((REVOCATION_FAILED,))
-        note = Annotate.for_version(version, reason=reason, why=why, drop=drop)
-    else:
-        return EMPTY_DECISION
-    return Decision(chains=each_action_in_own_chain(note))
+        return plan_label_write(version, reason, "its revocation fails", put=put)
+    if leased.revocation_failed and _has_revocation_stopped_failing(generation):
+        drop = frozenset((REVOCATION_FAILED,))
+        return plan_label_write(version, reason, "its revocation no longer fails", drop=drop)
+    return EMPTY_DECISION
 
 
 def hold_for_recorded_failure(
@@ -716,8 +717,7 @@ def _is_revocation_failing(generation: Generation, context: Context) -> bool:
         return False
     if version.leased and version.leased.lease:
         return is_revocation_stuck(generation.lease, context.now)
-    rotation = lease_action(version, CredentialStep.ROTATE, Reason.RETIRING, "")
-    failure = context.memory.backoffs.get(backoff_key_of(rotation))
+    failure = failure_of(CredentialStep.ROTATE, version, context)
     if failure is None or failure.reason != Reason.DATABASE_UNREACHABLE:
         return False  # a refusal has a hold of its own, and so has an outage of Vault
     return failure.tries >= FAILED_ROTATIONS_TO_REPORT

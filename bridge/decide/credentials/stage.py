@@ -13,18 +13,20 @@ and the second ``VANISHED``. A static password or a certificate has no lease, so
 whether it is valid. Start at ``generation_of``; the other modules act on its result.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from bridge.decide.context import Context
 from bridge.decide.decision import EMPTY_DECISION, Decision
 from bridge.model.cycle.actions import (
+    Annotate,
     CredentialStep,
     TendGeneration,
     backoff_key_for_issuing,
     backoff_key_of,
 )
-from bridge.model.cycle.memory import Memory
+from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import GenerationView, Gone, Leased
 from bridge.model.stored.secret_version import SecretVersion
@@ -154,7 +156,7 @@ def _why_credential_no_longer_works(generation: Generation, context: Context) ->
         return version.leased.dead
     if generation.revoked_issuer:
         return f"its issuer {generation.revoked_issuer} is revoked"
-    renewal = context.memory.backoffs.get(backoff_key_of(lease_renewal_action(version)))
+    renewal = failure_of(CredentialStep.RENEW_LEASE, version, context)
     if renewal and renewal.reason == Reason.LEASE_VANISHED:
         return renewal.message
     return context.world.refused_logins.get(version.id)
@@ -238,12 +240,13 @@ def _with_expiry_and_renewal_state(generation: Generation, context: Context) -> 
     The stage becomes ``PROVISIONAL`` if the custody token was never renewed.
     """
     version, lease, custody = generation.stored, generation.lease, generation.custody
-    backoff = context.memory.backoffs.get(backoff_key_of(lease_renewal_action(version)))
+    backoff = failure_of(CredentialStep.RENEW_LEASE, version, context)
     if backoff and not backoff.passes:
         generation = replace(generation, renewal_error=backoff.message)
     role = vault_role_of_lease(version, context.vault)
     if lease and isinstance(role, RoleDocument) and role.max_ttl:
         generation = replace(generation, longest=lease.started + role.max_ttl)
+
     delay = version.identity.source.ready_after
     ready_at = context.memory.event_time(version.id, version.created, context.now) + delay
     generation = replace(
@@ -419,16 +422,10 @@ def expires_soon(generation: Generation, context: Context) -> bool:
     return forced_at is not None and forced_at <= context.now
 
 
-def lease_renewal_action(version: SecretVersion, max_retry_delay: float = 0.0) -> TendGeneration:
-    """Return the action that renews a generation's lease.
-
-    ``max_retry_delay`` is the longest delay before a failed renewal is retried, in seconds. With 0,
-    the usual backoff applies.
-    """
-    why = "the lease is due for renewal"
-    return lease_action(
-        version, CredentialStep.RENEW_LEASE, Reason.LEASE_KEPT, why, max_retry_delay=max_retry_delay
-    )
+def failure_of(step: CredentialStep, version: SecretVersion, context: Context) -> Backoff | None:
+    """Return how the latest try of a step for a generation has failed; None if it has not."""
+    action = lease_action(version, step, Reason.LEASE_KEPT, why="")
+    return context.memory.backoffs.get(backoff_key_of(action))
 
 
 @dataclass(frozen=True, slots=True)
@@ -484,6 +481,20 @@ def lease_action(
         even_used=even_used,
         at=at,
     )
+
+
+def plan_label_write(
+    version: SecretVersion,
+    reason: Reason,
+    why: str,
+    *,
+    put: Mapping[str, str] | None = None,
+    drop: frozenset[str] = frozenset(),
+    is_credential_retiring: bool = False,
+) -> Decision:
+    """Return the decision whose only action changes labels of a version."""
+    action = Annotate.for_version(version, reason=reason, why=why, put=put, drop=drop)
+    return Decision(chains=((action,),), is_credential_retiring=is_credential_retiring)
 
 
 def remembered_expiry(version: SecretVersion, memory: Memory) -> float | None:
