@@ -214,19 +214,13 @@ def _raise_if_host_is_link_local(service: Any, receiver: Receiver) -> None:
 # --- Apprise's log --------------------------------------------------------------------------------
 
 
-class _CapturedLog(threading.local):
-    """Apprise's log messages in this thread. They may contain tokens, so none is printed."""
-
-    def __init__(self) -> None:
-        self.messages: list[str] = []
-
-
-_captured = _CapturedLog()
+_captured = threading.local()
+"""Its ``messages`` are Apprise's log of this thread's delivery. They may contain tokens."""
 
 
 class _CaptureHandler(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
-        _captured.messages.append(record.getMessage())
+        getattr(_captured, "messages", []).append(record.getMessage())
 
 
 def _http_status(messages: list[str]) -> int | None:

@@ -14,12 +14,11 @@ from ipaddress import ip_address, ip_network
 from typing import Any
 
 from bridge.model.swarm.service import Service, ServiceMode, Task
+from bridge.model.text.names import abbreviated_list
 
 UNAVAILABLE = "not available for new tasks"
 UNSATISFIED = "scheduling constraints not satisfied"
 """The error texts of Swarm's scheduler for an unavailable node and for unmet constraints."""
-
-_MAX_NAMES_LISTED = 3
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -130,11 +129,8 @@ def paused_nodes_skipped_by_update(
 
 def _unavailable_nodes_message(nodes: Sequence[Node]) -> str:
     states = sorted(f"{node.name} is {node.unavailable}" for node in nodes)
-    listed = ", ".join(states[:_MAX_NAMES_LISTED])
-    if len(states) > _MAX_NAMES_LISTED:
-        listed += f", and {len(states) - _MAX_NAMES_LISTED} more"
     count = "1 node" if len(nodes) == 1 else f"{len(nodes)} nodes"
-    return f"{count} {UNAVAILABLE}: {listed}"
+    return f"{count} {UNAVAILABLE}: {abbreviated_list(states)}"
 
 
 # --- the nodes ------------------------------------------------------------------------------------

@@ -178,17 +178,10 @@ def _reference_to_new_version(ref: RawReference, swap: Swap) -> RawReference:
 
 def with_file_fields_applied(file: RawReference, wanted: FileFields) -> dict[str, Any]:
     """Return a reference's ``File`` with the configured target, owner and mode applied."""
-    edited = dict(file)
-    # Keep another spelling of the same target, since even a no-op rename restarts tasks.
-    if wanted.target is not None and short_target(file["Name"]) != wanted.target:
-        edited["Name"] = wanted.target
-    if wanted.uid is not None:
-        edited["UID"] = wanted.uid
-    if wanted.gid is not None:
-        edited["GID"] = wanted.gid
-    if wanted.mode is not None:
-        edited["Mode"] = wanted.mode
-    return edited
+    fields = {"Name": wanted.target, "UID": wanted.uid, "GID": wanted.gid, "Mode": wanted.mode}
+    if wanted.target == short_target(file["Name"]):
+        del fields["Name"]  # another spelling stays, since even a no-op rename restarts tasks
+    return {**file, **{key: value for key, value in fields.items() if value is not None}}
 
 
 def file_fields_for_new_reference(wanted: FileFields, default_target: str) -> dict[str, Any]:
