@@ -307,8 +307,7 @@ def _renewals_and_next_step(
     if generation.ready_at:
         decision += Decision(wake=(generation.ready_at,))
     ending = generation.stored.identity.source.invalidation
-    lease = generation.lease
-    unrenewable_expiry = lease.expires_at if lease and not lease.renewable else None
+    unrenewable_expiry = _expiry_if_not_renewable(generation)
     if not newest:
         is_used = generation.stored.id in context.swarm.used_secret_ids
         until = "no task uses it" if is_used else "a newer one is confirmed"
@@ -327,6 +326,12 @@ def _renewals_and_next_step(
     if unrenewable_expiry:
         return NextStep("its credential expires", unrenewable_expiry, decision=decision)
     return NextStep("its lease is renewed", lease_at, decision=decision)
+
+
+def _expiry_if_not_renewable(generation: Generation) -> float | None:
+    """Return the expiry of a credential that cannot be renewed; None for any other."""
+    lease = generation.lease
+    return lease.expires_at if lease and not lease.renewable else None
 
 
 def _next_step_announcing_rotation(

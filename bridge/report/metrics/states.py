@@ -79,17 +79,12 @@ def state_metrics(
 
     conditions = tuple(c for c in plan.conditions if c.reason not in NOT_CONFIGURED)
     prechecked = {secret.name for secret in desired.secrets if secret.login_precheck}
-    aged = [c for c in conditions if c.overdue_at is not None]
     yield from gauges(
         {
             "unmapped_secrets": sum(map(_is_unconfigured_secret, plan.conditions)),
             **_state_samples(conditions, plan.rollouts),
             "holds": Counter((hold.secret, str(hold.reason)) for hold in plan.holds),
-            "secret_vault_version": {(c.name,): c.vault_version for c in conditions},
-            "secret_running_version": {(c.name,): c.running_version for c in conditions},
-            "secret_created_timestamp_seconds": {(c.name,): c.created for c in conditions},
-            "secret_overdue": {(c.name,): c.overdue for c in aged},
-            "secret_overdue_timestamp_seconds": {(c.name,): c.overdue_at for c in aged},
+            **_version_samples(conditions),
             "secret_lag_seconds": dict(
                 _rotation_lag_samples(desired.instance, world.swarm, conditions, lags)
             ),
@@ -124,6 +119,17 @@ def _state_samples(
         "service_down_after_update": {
             (secret, name): 1 for name, rollout in rollouts.items() for secret in rollout.down_after
         },
+    }
+
+
+def _version_samples(conditions: tuple[Condition, ...]) -> dict[str, Samples]:
+    aged = [c for c in conditions if c.overdue_at is not None]
+    return {
+        "secret_vault_version": {(c.name,): c.vault_version for c in conditions},
+        "secret_running_version": {(c.name,): c.running_version for c in conditions},
+        "secret_created_timestamp_seconds": {(c.name,): c.created for c in conditions},
+        "secret_overdue": {(c.name,): c.overdue for c in aged},
+        "secret_overdue_timestamp_seconds": {(c.name,): c.overdue_at for c in aged},
     }
 
 
