@@ -18,6 +18,7 @@ PARTS = {
     "bulk": "rotations in a large swarm",
     "shared": "a rotation beside a secret that all services share",
     "fields": "a change of many fields of one path",
+    "tree": "a tree of 5,000 fields in the stack: time, memory and an urgent rotation",
     "rotation": "one rotation, against the same by hand",
     "waiting": "how soon `wait` exits",
     "guard": "a rotation behind the guard",

@@ -140,12 +140,18 @@ class BridgeStack:
         custody = {"custody": {"token_role": self._custody}} if self._custody else {}
         return {**address, "ca_file": "/run/secrets/vault_ca", **custody}
 
-    def deploy(self, image: str = "") -> None:
-        """Deploy the stack by the lab's configuration as it is now."""
+    def deploy(
+        self, image: str = "", shorter: Sequence[tuple[str, str, str]] = _SHORTER_DURATIONS
+    ) -> None:
+        """Deploy the stack by the lab's configuration as it is now.
+
+        Args:
+            shorter: The stack's durations to replace, each as its key, its value and the new one.
+        """
         self.image = image or self.image
         self._configurations += 1
         text = (self._folder / "bridge.yml").read_text() if self._written else self._from_compose()
-        for name, long, short in _SHORTER_DURATIONS:
+        for name, long, short in shorter:
             assert f"      {name}: {long}" in text
             text = text.replace(f"      {name}: {long}", f"      {name}: {short}")
         (self._folder / "deployed.yml").write_text(text)
