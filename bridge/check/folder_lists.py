@@ -1,6 +1,5 @@
-"""Checks how Vault is polled: by folder, as OpenBao allows, or by path, and how often."""
+"""Checks how often Vault is polled, and what load that puts on it."""
 
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -9,11 +8,10 @@ from rich.filesize import decimal
 from bridge.errors import Exit, VaultError, VaultRefused
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings, Trigger
-from bridge.model.reporting.findings import Finding, Level, missing_rules_suffix
+from bridge.model.reporting.findings import Finding, Level
 from bridge.model.text.times import duration_text
-from bridge.model.vault.folder import ReadUnit, UnbatchedReason
 from bridge.model.vault.view import VaultView
-from bridge.model.versions.documents import PathList, Unreadable
+from bridge.model.versions.documents import PathList
 from bridge.model.versions.source import InvalidatedBy
 from bridge.observe.vault import requests, trigger
 from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP
@@ -21,36 +19,11 @@ from bridge.observe.vault.schedule import PollLoad, PollLoadShare, PollPeriods, 
 from bridge.report.terminal.rows import counted
 from bridge.report.vault_status.documents import HEARTBEAT_INTERVAL
 from bridge.servers.vault import Vault
-from bridge.sources.kinds import kind_of
 from bridge.sources.kv.source import KvPath
 from bridge.sources.units import ReadUnits
 
 POLLING = "poll.interval"
 """The key at which the load on Vault is reported."""
-
-
-def check_folder_polling(units: ReadUnits, view: VaultView) -> Iterator[Finding]:
-    """Report for each mount how its folders with several configured paths are polled.
-
-    Args:
-        units: The units after one read of Vault, which has recorded the unlistable folders.
-        view: The result of that read. A listable folder with unreadable paths is not reported.
-    """
-    groups: defaultdict[tuple[str, UnbatchedReason | None], list[ReadUnit]] = defaultdict(list)
-    for unit, reason in units.folders:
-        unreadable = [isinstance(view.paths[source], Unreadable) for source in unit]
-        if all(unreadable) and reason != UnbatchedReason.NOT_GRANTED:
-            continue  # the error of its paths says why
-        if unit.folder and (reason or not any(unreadable)):
-            groups[unit.folder.mount, reason].append(unit)
-    for (mount, reason), group in groups.items():
-        if reason is None:
-            paths, requests = sum(map(len, group)), sum(len(unit.pages) for unit in group)
-            times = "one request tells" if requests == 1 else f"{requests} requests tell"
-            message = f"{mount}/: {times} of {paths} paths, folder by folder"
-            yield Finding(Level.OK, "vault", message)
-        else:
-            yield _finding_for_polling_by_path(mount, reason, group)
 
 
 def check_polling(
@@ -116,24 +89,6 @@ def check_poll_period(paths: int, load: PollLoad, settings: Settings) -> Iterato
     allowed = f"`vault.max_rps: {max_rps:g}` allows no more"
     message += f", and not every {duration_text(interval)}: {allowed}. Raise it, or the interval"
     yield Finding(Level.WARNING, POLLING, f"{message}. {daily}")
-
-
-def _finding_for_polling_by_path(
-    mount: str, reason: UnbatchedReason, units: list[ReadUnit]
-) -> Finding:
-    """Report paths that are polled one by one; as a note if the operator can change that."""
-    paths = sum(map(len, units))
-    message = f"{mount}/: each poll asks for {paths} paths one by one, since {reason}"
-    if reason in (UnbatchedReason.NOT_OFFERED, UnbatchedReason.COSTLIER):
-        return Finding(Level.OK, "vault", message)
-    message += f"; {counted(len(units), 'request')} would do"
-    if reason == UnbatchedReason.NOT_GRANTED:
-        kinds = {unit.folder: kind_of(unit.sources[0]) for unit in units}
-        rules = (
-            rule for folder, kind in kinds.items() if folder for rule in kind.folder_rules(folder)
-        )
-        message += missing_rules_suffix(*rules)
-    return Finding(Level.NOTE, "vault", message)
 
 
 AUDIT_BYTES = (4_000, 9_500)

@@ -9,7 +9,7 @@ or until the next login. If the engine does not support listing, that applies to
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from itertools import pairwise
 from math import ceil, inf
 
@@ -76,13 +76,6 @@ class ReadUnits:
     def next_retry_at(self) -> float:
         """The earliest time at which an unlistable folder is retried; infinity if there is none."""
         return min((retry_at for retry_at, _ in self._unlistable.values()), default=inf)
-
-    @property
-    def folders(self) -> Iterator[tuple[ReadUnit, UnbatchedReason | None]]:
-        """The units of folders, each with the reason why it is read one by one, or None."""
-        return (
-            (unit, self._why_folder_cannot_be_listed(unit)) for unit in self._units if unit.folder
-        )
 
     def units_at(self, now: float) -> tuple[ReadUnit, ...]:
         """Return the units to read now; an unlistable folder yields one unit for each source."""
