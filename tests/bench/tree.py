@@ -205,7 +205,7 @@ def measure(size: int, *, files_all: bool = True) -> Result:
         lab.settings(vault={"address": vault.address, "ca_file": str(tls[2]), "auth": login})
         tree.prepare()
         stack = _deploy(lab, swarm, authority.file.read_text(), status=files_all)
-        _wait_until(lambda: stack.containers(), "a bridge")
+        _wait_until(stack.containers, "a bridge")
         starts = (c["State"]["StartedAt"] for c in stack.containers("bridge"))
         mirroring, urgent = tree.follow_mirroring(began=min(map(parse_seconds, starts)))
         _say(f"all of {size} paths exist after {mirroring:.0f} s")
