@@ -1,10 +1,6 @@
 """Carries out a plan, action by action. Each action first checks its preconditions.
 
-Renewals come first. Rollouts, marks and removals follow. A cycle then mirrors new versions for at
-most 2 s, so services roll while the others are still being mirrored. While services wait for
-``max_in_flight``, it mirrors for as little as 0.25 s: a rollout takes several cycles, so long
-cycles would keep those services waiting longer. Issuing comes last, because it may wait for a
-database. No action begins after 10 s.
+``order.py`` says which go first, and how long a cycle mirrors. No action begins after 10 s.
 """
 
 import time
@@ -32,6 +28,7 @@ from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_templa
 from bridge.apply.key_labels import KeyLabeller
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
+from bridge.apply.order import PlanSchedule
 from bridge.apply.prechecks import Prechecker
 from bridge.apply.removal import SecretRemover
 from bridge.apply.version_reader import version_reader
@@ -71,7 +68,7 @@ from bridge.model.cycle.actions import (
     backoff_key_of,
 )
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.cycle.plan import Plan, only_renews
+from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile, read_extra_files
 from bridge.model.stored.leased import split_content_and_lease
@@ -119,12 +116,6 @@ _SMALLEST_BATCH = 2
 
 MAX_APPLY_SECONDS = 10.0
 """Seconds after which no further action begins."""
-
-MIRROR_SECONDS = 2.0
-"""Seconds for which one plan mirrors versions. The others follow in the next cycle."""
-
-MIRROR_SECONDS_WHILE_QUEUED = 0.25
-"""Replaces ``MIRROR_SECONDS`` while services wait for a turn: each rollout takes several cycles."""
 
 COPY_SECONDS = 1.0
 """Seconds for which one cycle updates the copies of labels. The others follow in the next."""
@@ -174,8 +165,6 @@ class Applier:
         self._batches: dict[str, tuple[Annotate, ...]] = {}
         self._batched_action_ids: set[int] = set()
         self._applied_at = clock()
-        self._mirror_seconds = MIRROR_SECONDS
-        self._mirror_deadline: float | None = None
         self._copy_retry_at: dict[str, float] = {}
         self._remover = SecretRemover(
             self._swarm, instance=instance, read_swarm=read_swarm, clock=clock
@@ -224,7 +213,6 @@ class Applier:
         """Carry out a plan's actions, and return their outcomes.
 
         The actions come in sequences, called chains, and a failed action ends only its own chain.
-        Renewals go first, and mirroring and issuing last.
 
         No further action starts once ``stopping`` returns True, once the swarm is unreachable, or
         after ``MAX_APPLY_SECONDS`` seconds. If the time has run out, the next cycle follows at
@@ -251,28 +239,26 @@ class Applier:
             yield self._run_action_catching_errors(action, finish)
         self._remover.discard_cached_swarm_read()
         self._batches, self._batched_action_ids = _rollout_records_by_secret(chains), set()
-        has_queue = any(hold.reason == Reason.WAITING_FOR_TURN for hold in plan.holds)
-        # Mirror for no less time than the decision took, or many versions would cost their square.
-        short = max(MIRROR_SECONDS_WHILE_QUEUED, self._clock() - self._applied_at)
-        self._mirror_seconds = min(short, MIRROR_SECONDS) if has_queue else MIRROR_SECONDS
-        self._mirror_deadline = None
-        for chain in sorted(chains, key=_execution_order_of):
+        schedule = PlanSchedule(plan, self._clock, self._clock() - self._applied_at)
+        for chain in sorted(chains, key=schedule.turn_of):
             if self._clock() >= deadline:
                 break
             removals += isinstance(chain[0], RemoveSecret)
             too_many = isinstance(chain[0], RemoveSecret) and removals > MAX_REMOVALS
             if not (too_many or self._must_wait_for_background_write(chain)):
-                yield from self._run_chain(chain, stopping)
+                yield from self._run_chain(chain, schedule, stopping)
 
     def _must_wait_for_background_write(self, chain: Chain) -> bool:
         return any(map(self._writes.blocks, chain))
 
-    def _run_chain(self, chain: Chain, stopping: Callable[[], bool]) -> Iterator[Outcome]:
+    def _run_chain(
+        self, chain: Chain, schedule: PlanSchedule, stopping: Callable[[], bool]
+    ) -> Iterator[Outcome]:
         for action in chain:
+            if not schedule.take_time_for(action):
+                return
             if stopping():
                 raise Cancelled("nothing more may be begun")
-            if isinstance(action, CreateSecret) and not self._has_time_to_mirror():
-                return
             try:
                 outcome = self._run_action_catching_errors(action, partial(self._dispatch, action))
             except WriteStillRunning:
@@ -280,16 +266,6 @@ class Applier:
             yield outcome
             if outcome.result != Result.DONE:
                 return
-
-    def _has_time_to_mirror(self) -> bool:
-        """Return whether this cycle has time left to copy another version from Vault.
-
-        Each cycle may spend only a limited time on mirroring, counted from its first call of this
-        method.
-        """
-        if self._mirror_deadline is None:
-            self._mirror_deadline = self._clock() + self._mirror_seconds
-        return self._clock() < self._mirror_deadline
 
     def _run_action_catching_errors(
         self, action: Action, operation: Callable[[], Outcome]
@@ -540,21 +516,6 @@ class Applier:
         if not write(self._swarm, self._instance, action.put, action.drop):
             return Outcome(action, Result.MOVED, "the state config is another than was seen")
         return Outcome(action, Result.DONE)
-
-
-def _execution_order_of(chain: Chain) -> int:
-    """Return the sort key that says when a sequence of actions is carried out.
-
-    Renewals come first, then all other actions, then mirroring, and issuing comes last. Sequences
-    with an equal key keep their order in the plan.
-    """
-    if only_renews(chain):
-        return 0  # nothing may let a lease expire
-    if isinstance(chain[0], MintGeneration):
-        return 3  # each may wait for an unresponsive database, which would delay rollbacks (I8)
-    if isinstance(chain[0], CreateSecret):
-        return 2  # there may be a thousand, and services can roll meanwhile
-    return 1
 
 
 def _rollout_records_by_secret(chains: Iterable[Chain]) -> dict[str, tuple[Annotate, ...]]:

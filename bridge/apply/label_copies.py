@@ -71,9 +71,13 @@ class SwarmWithLabelCopies(SwarmWrapper):
                 self._choose_secrets_for_label_copies()
         if view.has_unparsed_objects:
             return []  # a Docker secret that is not understood may be a keeper, or a version
+        # A new tree has thousands of writes due, of which a cycle makes only the first.
+        in_use = (name for name, holders in self._copy_holders.items() if holders.in_specs)
+        unused = (name for name, holders in self._copy_holders.items() if not holders.in_specs)
         return [
-            *(note for notes in self._due.values() for note in notes),
+            *(note for name in in_use for note in self._due[name]),
             *self._state_config_updates(),
+            *(note for name in unused for note in self._due[name]),
         ]
 
     def _choose_secrets_for_label_copies(self) -> None:
@@ -84,7 +88,8 @@ class SwarmWithLabelCopies(SwarmWrapper):
                 self._copy_holders[name] = before[name]
             else:
                 self._copy_holders[name] = holders
-                self._due[name] = list(holders.label_writes())
+                # On a copy, since what it parses and caches is larger than the labels themselves.
+                self._due[name] = list(replace(holders).label_writes())
         self._due = {name: self._due[name] for name in self._copy_holders}
 
     def _copy_holders_in(self, view: SwarmView) -> Iterator[CopyHolders]:

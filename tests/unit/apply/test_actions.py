@@ -10,7 +10,7 @@ from bridge.apply.removal import MAX_REMOVALS_PER_READ, READ_VALID_SECONDS
 from bridge.errors import NotGranted, SwarmRefused
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.actions import CreateSecret, RemoveSecret
-from bridge.model.cycle.conditions import Hold
+from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason
@@ -207,7 +207,9 @@ def test_mirroring_gives_way_to_services_that_wait_for_a_turn(has_queue, decidin
     ]
     waiting = Hold(secret="db", service="api", reason=Reason.WAITING_FOR_TURN, message="")
     holds = (waiting,) if has_queue else ()
-    plan = Plan(chains=tuple((each,) for each in creations), holds=holds, conditions=())
+    with_services = [SimpleNamespace(name=each.secret, services=("api",)) for each in creations]
+    conditions = cast("tuple[Condition, ...]", with_services)
+    plan = Plan(chains=tuple((each,) for each in creations), holds=holds, conditions=conditions)
     scene.clock.now += deciding
     applier.apply(plan, lambda: False)
     assert len(scene.fake.secrets()) == mirrored
