@@ -90,6 +90,31 @@ def test_the_proof_fails_on_a_gained_right(shop, vault):
     assert "dropDatabase" in shop.script("setup", code=3, options="--user reporter")
 
 
+def test_the_proof_fails_until_the_data_of_another_database_can_pass(shop, issue):
+    reads = {"resource": {"db": "catalog", "collection": "items"}, "actions": ["find"]}
+    shop.execute("createRole", "browses", privileges=[reads], roles=[], database="admin")
+    shop.execute("grantRolesToUser", USER, roles=[{"role": "browses", "db": "admin"}])
+    assert "on catalog.items: find" in shop.script("setup", "--dry-run")
+    assert "may use:\n  on catalog.items: find" in shop.script("setup", code=3)
+    assert DATABASE not in shop.sh("vault list database/roles || true")
+
+    shop.execute("createRole", "browses", privileges=[reads], roles=[], database="catalog")
+    shop.execute("grantRolesToUser", USER, roles=[{"role": "browses", "db": "catalog"}])
+    assert "catalog.items" not in shop.script("setup")
+    assert _allowed(shop, issue()[0]) == _allowed(shop, shop.first_login)
+
+
+def test_the_proof_fails_until_the_role_has_a_later_right_to_write(shop, issue):
+    shop.script("setup", options="--user reporter")
+    shop.execute("grantRolesToUser", "reporter", roles=["readWrite"])
+    assert "insert, remove, update" in shop.script("setup", "--dry-run", options="--user reporter")
+    output = shop.script("setup", code=3, options="--user reporter")
+    (shop.folder / "remedy.js").write_text(re.search(r"db\.get.*updateRole.*", output)[0])
+    shop.sh(f"{shop.client} --file remedy.js")
+    assert "the same rights" in shop.script("setup", options="--user reporter")
+    shop.serve(issue()[0])
+
+
 def test_the_wide_rights_of_release_0_5_0_are_only_reported(shop, issue):
     shop.set_up_by_release_0_5_0("--user reporter")
     login, _ = issue()

@@ -7,3 +7,12 @@ for (const role of present?.roles ?? []) {
 if (present?.db === "admin") {
   say("stays", "authSource=admin => Vault's users are in @database@: remove that option from the application");
 }
+
+// The dry run has no user of Vault's to ask, so it adds up what one would get.
+const isGroupKept = group && !isGroupUnused;
+let future = (isGroupKept ? group.inheritedPrivileges : wanted.definition?.privileges) ?? [];
+for (const role of [...(isGroupKept ? [] : wanted.definition?.roles ?? []), ...wanted.elsewhere]) {
+  const details = describe(role);
+  if (details) future = future.concat(details.inheritedPrivileges);
+}
+for (const line of deniedTo({inheritedPrivileges: future})) say("stays", line);

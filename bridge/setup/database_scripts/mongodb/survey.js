@@ -56,3 +56,42 @@ const wanted = stored ? {
   definition: stored.definition ?? {roles: shares.dbOwner.map(here), privileges: []},
   elsewhere: stored.roles.filter(role => role.db && !["@database@", "admin"].includes(role.db)),
 } : present ? derive() : {elsewhere: []};
+
+function covers(wide, narrow) {
+  if (wide.anyResource || json(wide) === json(narrow)) return true;
+  if (narrow.db === undefined || !["", narrow.db].includes(wide.db)) return false;
+  if ("system_buckets" in narrow) return ["", narrow.system_buckets].includes(wide.system_buckets);
+  return wide.collection === narrow.collection || wide.collection === "" && !narrow.collection.startsWith("system.");
+}
+
+function rightsOnlyOf(user, other) {
+  const lines = [];
+  for (const {resource, actions} of user.inheritedPrivileges) {
+    const shared = other.inheritedPrivileges.filter(each => covers(each.resource, resource)).flatMap(each => each.actions);
+    const own = actions.filter(action => !shared.includes(action) && !shared.includes("anyAction"));
+    const place = resource.db === undefined ? "the server" : `${resource.db || "*"}.${resource.collection || "*"}`;
+    if (own.length) lines.push(`on ${place}: ${own.join(", ")}`);
+  }
+  return lines.sort();
+}
+
+const copyAnew = () => `db.getSiblingDB("@database@").updateRole("@owner@", ${json(derive().definition)})` +
+  " // then run this script again. If a difference remains, it is in the creation_statements of Vault's role";
+
+// An administrator has hundreds of server-wide actions. Their roles are listed instead.
+const onData = (present?.inheritedPrivileges ?? []).filter(({resource}) =>
+  ![undefined, "admin", "config", "local"].includes(resource.db) && !(resource.collection ?? "").startsWith("system."));
+
+// Lists what the present user may read or write and another may not, as "what => remedy". A right on
+// every database is an administrator's, and shows a need only for this one.
+function deniedTo(other) {
+  if (isAdopted) return [];  // the role may have been made for another user
+  const needed = onData.map(({resource, actions}) => ({
+    resource: {...resource, db: resource.db || "@database@"},
+    actions: actions.filter(action => ["find", "insert", "update", "remove"].includes(action)),
+  }));
+  const lines = [...new Set(rightsOnlyOf({inheritedPrivileges: needed}, other))];
+  if (!lines.length) return lines;
+  const remedy = stored ? copyAnew() : "grant @user@ a role of that database that has these rights and manages no users";
+  return [...lines.slice(0, -1), `${lines.at(-1)} => revoke from @user@ what the application does not need; for the rest: ${remedy}`];
+}
