@@ -17,6 +17,7 @@ from tests.model.models.files_model import Files
 from tests.model.models.kinds import KindDeploys, Kinds, LeasedKinds
 from tests.model.models.kv_model import Model
 from tests.model.models.leased_model import LeasedModel, at_rest
+from tests.model.models.pair_models import PairDeploys
 from tests.model.models.tidy_models import TidyDeploys, TidyLeasedDeploys
 from tests.support.fakes import POISON
 
@@ -1609,3 +1610,34 @@ def test_a_dead_credential_is_replaced_although_the_other_secret_has_only_a_bad_
     model.seconds_pass(int(model.time_to_recover()))
     assert trace.latest.works("a")
     assert trace.latest.works("b")
+
+
+def test_no_field_is_called_unused_by_a_number_that_a_recreated_path_has_in_use():
+    """I16: "the password of version 1" would be the one that Vault and all tasks have."""
+    model = FileDeploys()
+    settings = {"in_flight": 2, "everybody": False, "lags": True, "keep": 2}
+    model.begin(skips=False, apart=True, actions=("rollback",) * 3, replicas=(2, 1, 3), **settings)
+    model.cycles_come_to_rest()
+    model.gone("db", again=True)
+    model.cycles_come_to_rest()
+    current, former = model.look().versions_of("default", "db")
+    assert (current.identity.version, former.identity.version, bool(former.unused)) == (1, 1, True)
+    assert not any(condition.freed for condition in model.plan.conditions)
+
+
+def test_an_alias_waits_for_a_service_that_a_deploy_took_back_just_after_its_bake():
+    """``b`` has no replicas, but the file is not one that only a deploy could try: ``a`` can."""
+    model = PairDeploys()
+    settings = {"in_flight": 3, "everybody": False, "lags": True, "keep": 1, "waves": (("b",),)}
+    model.begin(("continue",) * 3, (0, 0, 3), verified=True, settle=3.0, **settings)
+    model.a_whole_rotation(path="key", kind="late")
+    model.deployed_again(name="a", replicas=1, away=0, same=True)
+    model.renewed_for_the_same_key(waits=True)
+    model.killed(after=0, done=True)
+    model.an_old_file_is_deployed(name="a", which=0, back=1)
+    newest, former = model.look().versions_of("default", "db")
+    assert newest.has_baked(model.ids["a"])
+    assert not newest.good
+    model.time_passes(1)
+    assert model.versions_in_aliases("db") == {former.id}
+    model.teardown()

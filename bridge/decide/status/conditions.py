@@ -174,10 +174,24 @@ def _names_of_freed_values(
     whole_ids = {version.id for version, values in freed if values.is_whole}
     needed = {version.identity.version for version in versions if version.id not in whole_ids}
     for version, values in freed:
-        if version.identity.version not in needed:
+        number = version.identity.version
+        if number not in needed:
             yield version.name, ()
-        elif values.is_compared and values.fields and not values.is_whole:
-            yield version.name, values.fields
+        elif not values.is_whole and (fields := _fields_freed_under(number, freed, versions)):
+            yield version.name, fields
+
+
+def _fields_freed_under(
+    number: int,
+    freed: Sequence[tuple[SecretVersion, FreedFields]],
+    versions: Sequence[SecretVersion],
+) -> tuple[str, ...]:
+    """Return the fields that are unused in every version with this number."""
+    whole = {v.identity for v, values in freed if values.is_whole}
+    partly = {v.identity: set(values.fields) for v, values in freed if values.is_compared}
+    twins = {v.identity for v in versions if v.identity.version == number} - whole
+    fields = [partly.get(twin, set()) for twin in twins]
+    return tuple(sorted(set.intersection(*fields))) if fields else ()
 
 
 def _version_names(versions: Sequence[SecretVersion]) -> tuple[VersionName, ...]:

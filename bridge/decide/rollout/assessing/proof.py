@@ -72,6 +72,8 @@ def partly_proved_version(
         if can_be_proved_only_via_alias(service, newest, context):
             awaits_the_alias = True
             continue
+        if newest.id not in service.secret_ids and not rollout.bindings[newest.secret].on_alias:
+            return None  # it has another version, even if it has baked on this one before
         # The update that takes a server off the alias opens its record again.
         has_baked = newest.has_baked(service.id) or _has_baked_without_failing(rollout, newest)
         if not has_baked or rollout.health.crashes_after_rollout(newest):
