@@ -36,7 +36,6 @@ from bridge.decide.cycle import PlanWithSteps
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.observed import is_bridge_service
 from bridge.decide.services.progress import candidate_version_ids
-from bridge.decide.versions.overdue import rotation_deadline_of
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Chain, affected_names
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition, ServiceEvidence
@@ -248,7 +247,6 @@ def service_rollouts(decided: PlanWithSteps) -> Iterator[ServiceRollout]:
 
 def _wakeup_times_by_secret(decided: PlanWithSteps) -> Iterator[tuple[str, float]]:
     """Yield ``(secret name, time)`` for each time at which a secret must be decided again."""
-    context = decided.context
     wakeups = list(decided.decision.wake_by_secret)
     wakeups += ((hold.secret, hold.until) for hold in decided.decision.holds if hold.until)
     yield from wakeups
@@ -257,10 +255,8 @@ def _wakeup_times_by_secret(decided: PlanWithSteps) -> Iterator[tuple[str, float
     unassigned = set(decided.decision.wake).difference(at for _, at in wakeups)
     unassigned.difference_update(at for rollout in service_rollouts(decided) for at in rollout.wake)
     for condition in decided.plan.conditions:
-        yield from ((condition.name, at) for at in unassigned)
-    for target in decided.versions.targets:
-        if age := rotation_deadline_of(target, context.world, context.now):
-            yield from ((target.secret.name, at) for at in age.changes_at)
+        times = (*unassigned, condition.overdue_at, condition.certificate_expires)
+        yield from ((condition.name, at) for at in times if at)
 
 
 def _secrets_to_decide_every_cycle(decided: PlanWithSteps) -> Iterator[str]:

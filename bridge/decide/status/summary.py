@@ -119,7 +119,7 @@ def assemble_plan(
         holds=tuple(holds),
         conditions=tuple(conditions),
         notices=tuple(n for n in decision.notices if not _is_notice_only_for_status(n, context)),
-        wake_at=_next_wakeup(decision, ages.values(), context),
+        wake_at=_next_wakeup(decision, conditions, context),
         rolling=moving or decision.is_credential_retiring,
         moving=moving,
         doubtful=_secrets_to_read_again(versions.targets, deadlines),
@@ -227,10 +227,10 @@ def _is_notice_only_for_status(notice: Hold, context: Context) -> bool:
 
 
 def _next_wakeup(
-    decision: Decision, ages: Iterable[RotationDeadline], context: Context
+    decision: Decision, conditions: Iterable[Condition], context: Context
 ) -> float | None:
     times = [*decision.wake, *(backoff.until for backoff in context.memory.backoffs.values())]
-    times += (at for age in ages for at in age.changes_at)
+    times += (at for c in conditions for at in (c.overdue_at, c.certificate_expires) if at)
     return min((at for at in times if at > context.now), default=None)
 
 

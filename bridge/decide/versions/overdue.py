@@ -3,6 +3,9 @@
 The versions that live tasks hold count; if no task holds any, the newest mirrored version does. A
 newer value in Vault does not help while tasks hold the former one. Being overdue causes no hold,
 rollout or revocation.
+
+A certificate's end is an outage and no policy, so neither ``max_age: never`` nor ``rotates: false``
+exempts it. It counts only while a service has the secret: a tree may be full of former sites.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -38,11 +41,6 @@ class RotationDeadline:
     notice: Hold | None
     certificate_expires: float | None = None
 
-    @property
-    def changes_at(self) -> tuple[float, float]:
-        """The times at which the notice appears or changes."""
-        return self.overdue_at, self.certificate_expires or self.overdue_at
-
 
 def rotation_deadline_of(target: SecretTarget, world: World, now: float) -> RotationDeadline | None:
     """Return None for a secret that has neither ``max_age`` nor a certificate, or no version."""
@@ -53,8 +51,10 @@ def rotation_deadline_of(target: SecretTarget, world: World, now: float) -> Rota
     oldest = version_with_oldest_content(versions, dates, world) or target.newest_usable
     if oldest is None:
         return None
-    live = world.swarm.secret_ids_of_live_tasks
-    used = (version for version in versions if version is oldest or version.id in live)
+    live, in_specs = world.swarm.secret_ids_of_live_tasks, world.swarm.services_by_secret
+    used = [version for version in versions if version.id in live]
+    if not used and any(version.id in in_specs for version in versions):
+        used = [oldest]  # the next task needs it, as that of a job
     # An outage outranks a rule, so a certificate's notice comes first.
     limits = [
         limit for version in used for limit in _certificate_limits(target, version, dates, now)

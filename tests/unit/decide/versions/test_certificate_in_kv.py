@@ -133,3 +133,13 @@ def test_status_the_page_and_the_metric_have_the_end():
     console = Console(file=io.StringIO(), width=200)
     print_status(proxy.plan.conditions, console, now)
     assert re.search(r"(?s)EXPIRES.*crt [^\n]* 17d ", console.file.getvalue())
+
+
+@pytest.mark.parametrize("has_service", [False, True])
+def test_without_a_task_it_counts_only_if_a_service_has_the_secret(has_service):
+    end = parse_seconds(created(1)) + 1000 * DAY
+    version = secret_of(1, labels={**GOOD, KEYS: write_keys({"": FileKeys(expires=end)})})
+    services = [service_of("api", "db_v1", desired_tasks=0)] if has_service else []
+    world = world_of(document(1), [version], services)
+    (condition,) = plan_of(desired_of(secrets=[wanted("db")]), world, now=end).conditions
+    assert condition.overdue == has_service
