@@ -78,7 +78,7 @@ def _track_downtime(rollout: ServiceRollout) -> tuple[ServiceRollout, list[Annot
     That label records a period without a running task. The time is None if the service is not down,
     has a running task again, or had one until the update that is running.
     """
-    stored = _versions_with_label(rollout, NO_TASK)
+    stored = _versions_with_label(rollout.all_versions, NO_TASK + rollout.service.id)
     if rollout.service.is_inconsistent or not (stored or rollout.status.lacks_tasks):
         return rollout, []
 
@@ -121,12 +121,11 @@ def _deadline_of_start_after_recovery(rollout: Assessment, down_since: float) ->
     return due if rollout.context.now < due else None
 
 
-def _versions_with_label(rollout: Assessment, prefix: str) -> _Labels:
-    """Return each version that has the label ``<prefix><service id>``, with that label's value."""
-    label = prefix + rollout.service.id
+def _versions_with_label(versions: Iterable[SecretVersion], label: str) -> _Labels:
+    """Return each version that has a label, with that label's value."""
     return [
         (version, version.read_from.labels[label])
-        for version in rollout.all_versions
+        for version in versions
         if version.read_from and label in version.read_from.labels
     ]
 
@@ -135,7 +134,7 @@ def _latest_update_that_found_service_up(
     rollout: Assessment, *, otherwise: float
 ) -> ServiceUpBeforeUpdate:
     """Return the newest was-up label. It shows that any outage from an earlier update had ended."""
-    labels = _versions_with_label(rollout, WAS_UP)
+    labels = _versions_with_label(rollout.all_versions, WAS_UP + rollout.service.id)
     updates = (ServiceUpBeforeUpdate.read(text) for _, text in labels)
     return max(updates, key=lambda update: update.at, default=ServiceUpBeforeUpdate(otherwise))
 
@@ -249,9 +248,8 @@ def time_last_up_before_update(version: SecretVersion, service_id: str) -> float
 
     Return None if no label on the version records that.
     """
-    labels = version.read_from.labels if version.read_from else {}
-    text = labels.get(WAS_UP + service_id)
-    return ServiceUpBeforeUpdate.read(text).at if text else None
+    labels = _versions_with_label([version], WAS_UP + service_id)
+    return next((ServiceUpBeforeUpdate.read(text).at for _, text in labels), None)
 
 
 def label_saying_service_was_up(rollout: Assessment, binding: Binding) -> dict[str, str]:
@@ -269,10 +267,8 @@ def label_saying_service_was_up(rollout: Assessment, binding: Binding) -> dict[s
         start = measured_start_seconds(service, rollout.context)
         return {label: ServiceUpBeforeUpdate(rollout.context.now, start).write()}
     # Copy the label, since the version that has it may be pruned before the outage ends.
-    for version in binding.target.all_versions:
-        if version.read_from and label in version.read_from.labels:
-            return {label: version.read_from.labels[label]}
-    return {}
+    stored = _versions_with_label(binding.target.all_versions, label)
+    return next(({label: text} for _, text in stored), {})
 
 
 def _track_outage_after_update(rollout: ServiceRollout) -> ServiceRollout:
@@ -281,7 +277,8 @@ def _track_outage_after_update(rollout: ServiceRollout) -> ServiceRollout:
     If so, ``status.down_after`` names the secrets of that update. Once the service has stayed up
     again, drop the labels that say it was up before the update.
     """
-    labelled = [version for version, _ in _versions_with_label(rollout, WAS_UP)]
+    labels = _versions_with_label(rollout.all_versions, WAS_UP + rollout.service.id)
+    labelled = [version for version, _ in labels]
     if not labelled or rollout.service.is_inconsistent:
         return rollout
     now = rollout.context.now
