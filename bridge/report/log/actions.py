@@ -24,8 +24,11 @@ from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import parse_seconds
 from bridge.report.revocation import revocation_advice
 from bridge.runtime.logs import Log
+
+_SECONDS_TO_REPEAT_UNUSED = 600.0
 
 _ALARMS = frozenset((Reason.LEASE_VANISHED, Reason.FORCED_BY_EXPIRY))
 _WARNINGS = frozenset(
@@ -71,6 +74,11 @@ class ActionLog:
 
         Pass the state from which the actions to be logged were planned.
         """
+        if self._view is None:
+            # The former process may have ended between a label and its line.
+            since = view.as_of - _SECONDS_TO_REPEAT_UNUSED
+            own = (v for v in view.versions if v.unused and v.instance == self._instance)
+            self._labelled_unused = {v.id: v for v in own if parse_seconds(v.unused) > since}
         self._view = view
 
     def log_unused_values(self, conditions: Iterable[Condition]) -> None:
