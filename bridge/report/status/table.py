@@ -172,7 +172,7 @@ def print_status(
         if condition.state != State.ROLLING:  # a rotation has its one line already
             lines += lease_lines(condition, now)
     lines += unchecked_credential_lines(conditions)
-    lines += _overdue_lines(conditions)
+    lines += _lines_on_what_the_table_hides(conditions)
     lines += revocation_lines(conditions)
     for line in ["", *lines] if lines and shown else lines:
         print_wrapped(line, console)
@@ -191,8 +191,10 @@ def unchecked_credential_lines(conditions: Iterable[Condition]) -> Iterator[str]
             yield f"  To do: {format_steps(steps, 'NAME' if alike[1:] else idle[0].name)}"
 
 
-def _overdue_lines(conditions: Sequence[Condition]) -> Iterator[str]:
-    """Yield a line that lists the overdue secrets, except those that have a message on that."""
+def _lines_on_what_the_table_hides(conditions: Sequence[Condition]) -> Iterator[str]:
+    """Yield the secrets that no service uses, and the overdue ones that show another reason."""
+    if idle := [c.name for c in conditions if c.kind and c.versions and not c.services]:
+        yield f"No service uses {abbreviated_list(idle)}."
     if overdue := [c.name for c in conditions if c.overdue and c.reason != Reason.OVERDUE]:
         yield f"Overdue for rotation as well: {', '.join(overdue)}"
 

@@ -337,6 +337,13 @@ def _problem_lines(listing: InstanceListing) -> Iterator[str]:
         yield f"{abbreviated_list(names)}: {explanation}"
         if to_do:
             yield f"  To do: {to_do}"
+    yield from _notes(listing)
+
+
+def _notes(listing: InstanceListing) -> Iterator[str]:
+    synced = (row for row in listing.rows if row.state == State.SYNCED and row.vault_version)
+    if idle := [row.secret for row in synced if row.running_version is None]:
+        yield f"{listing.name}: no running task has {abbreviated_list(idle)}."
     if listing.last_request:
         yield f"{listing.name}: {listing.last_request}"
 
