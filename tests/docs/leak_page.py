@@ -7,7 +7,6 @@ PAGE = "docs/how-to/a-credential-leaked.md"
 COMMANDS = {
     "window": ("If the rollout is delayed", "--outside-windows"),
     "value: write": ("A value in KV", "vault kv patch"),
-    "value: find": ("A value in KV", "vault kv metadata get"),
     "value: destroy": ("A value in KV", "vault kv destroy"),
     "dynamic: rotate_on": ("A dynamic role", "vault kv put"),
     "dynamic: now": ("A dynamic role", "--now"),

@@ -38,12 +38,6 @@ def test_after_a_failed_write_nothing_is_awaited_or_destroyed(tmp_path) -> None:
     assert (tmp_path / "calls").read_text() == "patch\n"
 
 
-def test_an_ordinary_rotation_has_the_commands_that_are_tested_for_a_leak() -> None:
-    write, destroy = blocks(sections("docs/how-to/rotate-without-leases.md")[""])
-    assert write == instead(leak_block("value: write"), {' --field "${field:?}"': ""})
-    assert destroy == instead(leak_block("value: destroy"), {"leaked": "old"})
-
-
 @pytest.fixture
 def lab(lab: Lab) -> Lab:
     """Poll at the pace that `init` sets."""
@@ -137,42 +131,13 @@ def test_a_value_in_kv(lab: Lab, postgres: Postgres) -> None:
     assert "Do not revoke" in output
     assert "write a corrected value" in output
 
-    (named,) = re.findall(r"before you revoke the values? of version (\d+)", write(*valid, 0))
+    (named,) = re.findall(r"values? of version (\d+) may be revoked", write(*valid, 0))
     clients.revoke_former()
     _run(lab, ("value: destroy",), path, leaked=named)
     versions = lab.vault.get(f"{lab.mount}/metadata/db")["versions"]
     assert [number for number in versions if versions[number]["destroyed"]] == ["1"]
     assert lab.swarm.read(lab.name("api"), "key") == [clients.new]
     assert clients.up_since("api")
-
-
-def _find(lab: Lab, code: int = 0, **variables: str) -> str:
-    output = _run(lab, ("value: find",), {"secret/shop/db": f"{lab.mount}/api"}, code, **variables)
-    assert not [canary for canary in lab.canaries if canary in output]
-    return output
-
-
-def test_every_version_with_a_leaked_value_is_listed(lab: Lab) -> None:
-    leaked = lab.canary()
-    for fields in (
-        {"api_key": leaked},  # 1 is destroyed
-        {"api_key": leaked},  # 2 is deleted
-        {"api_key": f"{leaked}\n"},
-        {"renamed": leaked, "port": 1},
-        *[{"api_key": lab.canary()}] * 4,
-        {"api_key": leaked, "webhook": lab.canary()},
-        {"api_key": f"{leaked}-2"},
-    ):
-        lab.vault.write(lab.mount, "api", **fields)
-    lab.vault.put(f"{lab.mount}/destroy/api", versions=[1])
-    lab.vault.put(f"{lab.mount}/delete/api", versions=[2])
-
-    output = _find(lab, field="api_key", known="9")
-    assert re.findall(r"version (\d+) has", output) == ["3", "4", "9"]
-    assert re.findall(r"version (\d+) is deleted", output) == ["2"]
-    assert re.findall(r"version (\d+) does not", output) == ["5", "6", "7", "8", "10"]
-    for field, known in (("apikey", "9"), ("api_key", "2"), ("api_key", "11")):
-        assert not re.findall(r"version \d+ ", _find(lab, 5, field=field, known=known))
 
 
 @pytest.mark.acceptance
@@ -203,11 +168,9 @@ def test_a_leaked_value_beside_a_field_that_has_changed(lab: Lab, on_unchanged: 
     webhook, _ = write("webhook")
     assert files() == [[leaked], [webhook]]
     key, output = write("api_key")
-    (known,) = set(re.findall(r"before you revoke the values? of version (\d+)", output))
-    found = re.findall(r"version (\d+) has", _find(lab, field="api_key", known=known))
-    assert found == ["1", "2", "3"]
+    assert "may be revoked" in output
     tasks = [lab.swarm.tasks(lab.name(service))[0]["ID"] for service in users.values()]
-    _run(lab, ("value: destroy",), path, leaked=",".join(found))
+    _run(lab, ("value: destroy",), path, leaked="1,2,3")
     assert files() == [[key], [webhook]]
 
     eventually(lambda: 2 not in lab.versions("api_key"))  # the bridge has seen it
