@@ -63,7 +63,7 @@ def test_the_same_commands_succeed_and_fail(shop, issue, user):
 
 def test_an_administrator_passes_on_one_database(shop, issue):
     """The client logs in as the page's client for a swarm does."""
-    page = sections("docs/reference/databases.md")["A database in the swarm"]
+    page = sections("docs/how-to/database-in-the-swarm.md")["3. Let Vault reach it"]
     (shop.folder / "db_superuser").write_text(f"{shop.password}\n")
     login = re.search("(--eval .*)'", page)[1].replace("/run/secrets/", "")
     shop.client = shop.client.replace("--file login.js", login)

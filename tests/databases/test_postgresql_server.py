@@ -131,7 +131,7 @@ def test_a_swarm_service_with_the_client_of_the_page(lab, shop, issue, require, 
     )
     eventually(lambda: "accepting" in shop.sh(f"pg_isready -h {sockets} || true"))
 
-    page = sections("docs/reference/databases.md")["A database in the swarm"]
+    page = sections("docs/how-to/database-in-the-swarm.md")["3. Let Vault reach it"]
     (shop.client,) = shlex.split(
         re.search("--client (.*psql.*)", page)[1].replace("shop_db", service)
     )

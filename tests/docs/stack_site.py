@@ -19,7 +19,6 @@ from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from bridge import __version__
 from tests.docs.pages import (
     blocks,
-    commands_and_edits,
     for_a_test,
     instead,
     script_of,
@@ -45,6 +44,7 @@ STACK = "docs/how-to/run-as-a-stack.md"
 ADD = "docs/how-to/add-a-secret.md"
 DATABASE = "docs/how-to/rotate-database-credentials.md"
 CERTIFICATES = "docs/how-to/renew-certificates.md"
+IN_THE_SWARM = "docs/how-to/database-in-the-swarm.md"
 LEAVE = "docs/how-to/leave.md"
 IMAGE, NEXT = f"vault-swarm-bridge:{__version__}", "vault-swarm-bridge:next"
 _NOT_DEPLOYED = "`vault-bridge deploy` applies it"
@@ -117,6 +117,7 @@ class Site:
             " --network data --update-monitor 1s --stop-grace-period 0s"
             f" busybox:local nc -ll -p 5432 -e nc {outside[0]} {outside[1]}"
         )
+        self.sh(script_of(IN_THE_SWARM, steps(IN_THE_SWARM)[1]))
 
     def set_up(self, options=""):
         self.init(options)
@@ -311,7 +312,6 @@ class Site:
         self.manager.edit("bridge.yaml", "# custody: {}", "custody: {}")
         self.add(DATABASE, title)
         self.start_database_service()
-        self.sh(commands_and_edits(sections(DATABASE)[steps(DATABASE)[2]])[1])
         self.manager.edit("bridge.yaml", "rotate/shop}\n", "rotate/shop}\n      grace: 1s\n")
         self.sh(f"{APPLY}\nvault-bridge sync")
         stack["secrets"] |= yaml.safe_load(yaml_blocks(sections(DATABASE)[title])[1])["secrets"]

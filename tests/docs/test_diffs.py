@@ -29,7 +29,7 @@ def files():
     readme = (ROOT / "README.md").read_text()
     return {
         CONFIG: config_text(answers),
-        "/etc/vault-bridge/bridge.yml": stack_text(answers, networks=["infra"]),
+        "/etc/vault-bridge/bridge.yml": stack_text(answers),
         "shop.yml": re.search(r"cat > shop.yml .*\n((?s:.*?))YAML\n", readme)[1],
     }
 
@@ -41,9 +41,6 @@ def loaded(text, folder):
 
 @pytest.mark.parametrize("page", [page for page in PAGES if diffs_of(page)])
 def test_each_diff_leaves_valid_files(page, files, tmp_path):
-    if page != "vault-in-the-swarm":  # only that page has joined a network at the installation
-        stack = "/etc/vault-bridge/bridge.yml"
-        files[stack] = files[stack].replace("[vault, infra", "[vault")
     earlier = diffs_of("rotate-database-credentials") if page == "leave" else []
     for diff in earlier + diffs_of(page):
         files[file_of(diff)] = patched(files[file_of(diff)], diff)

@@ -122,7 +122,6 @@ def test_no_request_fails(site):
     assert site.serving_user() == site.manager.environ["PGUSER"]
 
     *prepare, switch, rotate = steps(DATABASE)
-    site.sh("docker network create --driver overlay data")
     log_start = len(log.read_text())
     output = site.run(script_of(DATABASE, *prepare))
     proof_user = re.search(r"(v-\S+) logs in", output)[1]

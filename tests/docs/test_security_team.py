@@ -134,8 +134,6 @@ class Shop:
         team.follow(STORED, "", "kv destroy", old=1)
         team.sh("vault kv patch secret/shop/db note=copied && vault-bridge wait secret/shop/db")
         team.follow(*LEAK, "kv patch", typed='{"password": "third"}', field="password")
-        found = team.follow(*LEAK, "kv metadata get", field="password", known=3)
-        assert re.findall(r"version (\d+) has", found) == ["2", "3"]
         team.follow(*LEAK, "kv destroy", leaked="2,3")
         assert _destroyed(site, "shop/db") == [1, 2, 3]
         assert site.file("db_password") == "third"

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.pages import instead, script_of, sections, steps
-from tests.docs.stack_site import CERTIFICATES, EXAMPLE, IMAGE, INIT, Site
+from tests.docs.stack_site import CERTIFICATES, EXAMPLE, IMAGE, IN_THE_SWARM, INIT, Site
 from tests.support.images import import_bridge
 from tests.support.manager import Manager
 from tests.support.nodes import MultiNodeSwarm
@@ -157,15 +157,15 @@ def test_servers_are_tried_from_the_networks_of_the_stack_file(site):
     finding = check(3)["secrets.dsn.precheck"]
     assert finding["level"] == "error"
     assert "is on data" in finding["message"]
-    edit, deploy, _ = script_of(PAGE, "Add a network").partition("vault-bridge deploy")
-    site.sh(edit)
+    edit = script_of(IN_THE_SWARM, steps(IN_THE_SWARM)[1])
+    site.sh(instead(edit, {"[vault": "[vault, infra"}))
     assert check(3)["secrets.dsn.precheck"]["level"] == "ok"  # Vault still lacks the role
 
     site.manager.edit("bridge.yaml", entry, "# second\n")
-    site.sh(deploy)
+    site.sh("vault-bridge deploy")
     assert first < site.configs()  # the previous spec has it
     site.manager.edit("bridge.yaml", "# second", "# third")
-    site.sh(deploy)
+    site.sh("vault-bridge deploy")
     assert len(site.configs()) == len(site.configs() - first) == 2
 
     site.sh("docker service scale --detach bridge_bridge=0")

@@ -385,7 +385,7 @@ precheck_note() {
   has_precheck || return 0
   printf '\n%s' "With 'precheck', the bridge logs in with each credential, so it must reach @address@." \
     "If the database is a swarm service, add its network to the service 'bridge' in bridge.yml:" \
-    "docs/how-to/rotate-database-credentials.md shows how."
+    "docs/how-to/database-in-the-swarm.md shows how."
   [ -z "$ca" ] || printf '\n%s' "Give that service the CA too, as a Docker secret whose target is the path of 'ca_file'."
 }
 
