@@ -222,7 +222,8 @@ def _summary_section(
     signed = report.verdict.signed
     yield f"- Verified signatures: {f'up to record {signed}' if signed else 'none'}."
     yield f"- Secrets: {len(secrets)}."
-    yield from _rotation_count_lines(versions, secrets)
+    yield from _rotation_count_lines(versions)
+    yield from _unrotated_secret_lines(versions, with_rotations, secrets)
     unrevoked = {
         h.secret for h in histories if any(v.may_work_despite_revocation for v in h.unrevoked)
     }
@@ -234,7 +235,7 @@ def _summary_section(
     yield from _max_age_violations(report, with_rotations, secrets)
 
 
-def _rotation_count_lines(versions: Sequence[RecordedRotation], secrets: set[str]) -> Iterator[str]:
+def _rotation_count_lines(versions: Sequence[RecordedRotation]) -> Iterator[str]:
     rotations = [rotation for rotation in versions if rotation.is_rotation]
     outcomes = Counter(map(_rollout_result_text, rotations))
     detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
@@ -245,8 +246,37 @@ def _rotation_count_lines(versions: Sequence[RecordedRotation], secrets: set[str
         yield f"- First versions, which are no rotations: {first}."
     if unchanged := len(versions) - len(rotations) - first:
         yield f"- Versions with unchanged content, which are no rotations: {unchanged}."
-    rotated = {rotation.secret for rotation in rotations if rotation.is_complete}
-    yield f"- Secrets without a good rotation: {_name_list_text(secrets - rotated)}."
+
+
+def _unrotated_secret_lines(
+    versions: Sequence[RecordedRotation], histories: Sequence[SecretHistory], secrets: set[str]
+) -> Iterator[str]:
+    """Yield the secrets without a good rotation. One that no service has cannot have any."""
+    good = [rotation for rotation in versions if rotation.is_rotation and rotation.is_complete]
+    unrotated = secrets - {rotation.secret for rotation in good}
+    paths = {_path_of(rotation) for rotation in good} - {None}
+    idle = {
+        h.secret for h in histories if _has_no_service(h) and _path_of(h.rotations[-1]) in paths
+    }
+    yield f"- Secrets without a good rotation: {_name_list_text(unrotated - idle)}."
+    if names := unrotated & idle:
+        yield (
+            "- Secrets that these records show on no service, and whose path was rotated through"
+            f" another entry: {_name_list_text(names)}."
+        )
+
+
+def _path_of(rotation: RecordedRotation) -> str | None:
+    """Return the KV path; None for an issued credential, whose records may name `rotate_on`."""
+    source = rotation.asked_by.get("source")
+    return str(source) if source and not rotation.issued else None
+
+
+def _has_no_service(history: SecretHistory) -> bool:
+    if history.unused is not None or history.forgotten is not None:
+        return True
+    was_used = any(r.reached_service or r.rolled or r.good for r in history.rotations)
+    return history.rotations[0].is_first_version and not was_used
 
 
 def _integrity_text(report: AuditReport) -> str:
