@@ -86,14 +86,9 @@ def adopt(
     It also names each service that has one of these values in an environment variable, even inside
     a URL. No former value counts as unused until that variable is changed or removed.
 
-    The guard allows only the names that an entry below `secrets` gives. For others, such as those
-    of a tree, `adopt` prints the entry to add.
-
-    If Vault lacks the values, run it with `--copy` first. That reads each value from a running
-    task, and writes it to the entry's path, byte for byte. It never changes an existing path. The
-    entry of a binary value gets `decode: base64`. It exits with 3 if a value is left, and prints
-    the next step. It copies the `adopt_variables` of an entry too, and prints the stack file's edit
-    that replaces them by secrets.
+    If Vault lacks the values, run it with `--copy` first. That reads each value from a running task
+    or from its `adopt_variables`, and writes it to the entry's path, byte for byte. It never
+    changes an existing path. It exits with 3 if a value is left, and prints the next step.
     """
     _refuse_conflicting_options(click.get_current_context().params)
     if copy:

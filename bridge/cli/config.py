@@ -109,20 +109,16 @@ def convert(
     Name a stack's files in the order of their -c, and export its variables, as for `docker stack
     deploy`. For a file with `include` or `extends`, name the output of `docker compose config`.
 
-    A name such as `db_password_v3` or `db_password_v${VERSION}` becomes `db_password`. Secrets that
-    are left out or renamed in another way are listed on stderr.
-
-    Each entry gets an `alias`: the stack's name for the secret, without its version. A stack with
-    fixed names needs no edit. The edits for the others, and the next steps, are listed on stderr.
+    A name such as `db_password_v3` or `db_password_v${VERSION}` becomes `db_password`, which is
+    also the entry's `alias`. What is left out or renamed, the edits for the stack, and the next
+    steps are listed on stderr.
 
     Each entry lists its `services`, and the bridge gives a listed service its file back after a
     deploy without it. With --no-services it rotates the secret in whichever services have it, once
     it is adopted. Their files keep their names, owners and modes.
 
     An environment variable gets an entry if it is named like a credential, has a password inside,
-    or has the value of a Docker secret. Vault gets each value once, so a URL with a password that
-    occurs elsewhere becomes a template. The variables that are taken and left are listed on stderr,
-    without their values.
+    or has the value of a Docker secret. No value is printed.
 
     The result is a file for `include`, or the `secrets` of a configuration. Its paths in Vault are
     proposals, so correct them.

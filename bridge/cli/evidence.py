@@ -57,12 +57,10 @@ def evidence(
     """Verify the audit evidence, and show it.
 
     Reads the named files, or stdin for `-`: audit files, or logs that contain the records. Without
-    a name it reads `audit.file` of the configuration, and the rotated files beside it. It takes the
-    records of the configuration's instance, and always verifies their whole chain: its end against
-    the swarm, and its signatures with Vault. Exits with 3 if a record was changed or is missing,
-    if input was not understood, or if it has no record. Otherwise exits with 4 if the end or a
-    signature could not be verified; `--offline` leaves those checks out. It also exits with 4 if
-    the chain's end was lost with the state config, unless the period leaves that time out.
+    a name it reads `audit.file` of the configuration, and the rotated files beside it. It always
+    verifies the whole chain of the configuration's instance: its end against the swarm, and its
+    signatures with Vault. Exits with 3 if a record was changed or is missing, and with 4 if a check
+    could not be made.
     """
     wanted = RecordFilter(secret, service, since, until)
     report = audit_report(

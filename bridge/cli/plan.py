@@ -68,9 +68,8 @@ def plan(
     and renewals (`.`), why each change is made, and who asked for it.
 
     If a bridge runs on this machine or in this container, that bridge reports what it knows about
-    Vault. It asks Vault again if that takes no more than 2 s at `vault.max_rps`, or 15 s with
-    `poll.interval: auto`. Without such a bridge, or with `--vault`, the command asks Vault for all
-    paths, which may take long.
+    Vault, which may be as old as its last poll. Otherwise the command asks Vault for all paths,
+    which may take long.
     """
     if out and now:
         raise click.UsageError("--now and --out exclude each other: apply file fields by `sync`")

@@ -59,8 +59,7 @@ def policy(
     credentials need a second policy, for the tokens that hold their leases. A pipeline that writes
     such credentials into KV needs its own policy.
 
-    It reads the swarm, to keep the rights for renewing and revoking the credentials of removed
-    entries. Without the swarm it keeps only those for leases, if `vault.custody` is set.
+    It reads the swarm, to keep the rights that the credentials of removed entries still need.
 
     `--commands` prints a shell script with the policies, the token role and the role that the
     bridge logs in as. It changes nothing itself: save the script, review it, and run it with `sh`

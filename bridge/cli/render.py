@@ -62,10 +62,6 @@ def render(
 
     The configuration needs no `vault`. Without a configuration, it uses the same engine as the
     `docker` command, and names all secrets that a bridge has mirrored there.
-
-    With `--own` it prints a name for the Docker config of the bridge's own stack, made from the
-    content of the configuration. A Docker config never changes, so new content needs a new name.
-    That needs no server.
     """
     if (own or env) and (files or stack):
         raise click.UsageError("COMPOSE_FILE and --stack are for the override file only")

@@ -27,19 +27,13 @@ def status(
 ) -> None:
     """Show the state of each secret and its services; with NAME, one secret in full.
 
-    Secrets that need attention come first, with advice below the table. TASKS shows how many
-    tasks run with the service's version, and how many it should have. CHANGED is the time since the
-    last roll, mark or new version. With NAME it shows each version, when Vault created it and which
-    services have it, each alias with its version, the rolls, and who set each mark and why. A
-    narrow terminal gets fewer columns. With more than 20 secrets, a terminal gets only those that
-    need attention or are changing, and the number of the others; `--all` lists them too. With
-    `--watch`, a terminal that has too few lines for all gets the first ones.
+    Secrets that need attention come first, with advice below the table. TASKS shows how many tasks
+    run with the service's version, and how many it should have. CHANGED is the time since the last
+    roll, mark or new version. With NAME it also shows each version, alias and rollout. With more
+    than 20 secrets, a terminal gets only those that need attention or are changing.
 
-    If a bridge leads, the command needs only the swarm, except to learn when leases expire. For
-    that it asks the bridge that runs here, or else Vault. If it can reach neither, the expiry is
-    unknown. Without `--vault` it does not ask Vault if that would take more than 2 s at
-    `vault.max_rps`, and with `--watch` it never does. Within the same limits, with `poll.interval:
-    auto`, a bridge that runs here reads Vault first.
+    If a bridge leads, the command needs only the swarm. To learn when leases expire, it asks the
+    bridge that runs here, or else Vault if that is quick.
     """
     if watch and (options.as_json or ask_vault):
         raise click.UsageError(

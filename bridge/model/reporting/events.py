@@ -164,7 +164,8 @@ EVENTS: Mapping[Event, EventDefinition] = {
     ),
     Event.UNUSED: EventDefinition(
         "info",
-        "no task uses this version; the message says whether you can revoke its values",
+        "no task uses this version; the message says whether you can revoke its values."
+        " A restart may repeat it",
         _VERSION,
     ),
     Event.ADOPTED: EventDefinition(
