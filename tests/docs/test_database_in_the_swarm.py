@@ -120,7 +120,7 @@ def test_the_database_gets_its_own_secret_and_vault_creates_its_users(sh, swarm,
     sql("first", "create user app")
     sql("first", "create database shop owner app")
     sh(instead(*blocks(reach), {"manager-1": swarm.ADDRESS}))
-    assert "logs in and reads" in sh("sh setup.sh")
+    assert "by password at" in sh("sh setup.sh")
 
     (change,) = blocks(page["Change the administrator's password"])
     new = sh(f"{function}\n{change}echo $new").split()[-1]
