@@ -1641,3 +1641,19 @@ def test_an_alias_waits_for_a_service_that_a_deploy_took_back_just_after_its_bak
     model.time_passes(1)
     assert model.versions_in_aliases("db") == {former.id}
     model.teardown()
+
+
+def test_an_alias_waits_for_the_first_tasks_of_a_service_that_was_just_scaled_up():
+    """Its rollout ended without a task, and its record is opened again only in this cycle."""
+    model = PairDeploys()
+    settings = {"in_flight": 3, "everybody": False, "lags": True, "keep": 1, "waves": (("b",),)}
+    model.begin(("continue",) * 3, (1, 0, 3), verified=True, settle=3.0, **settings)
+    model.cycles_come_to_rest()
+    model.renewed_for_the_same_key(waits=True)
+    newest, former = model.look().versions_of("default", "db")
+    assert newest.is_unproved_for_lack_of_tasks(model.ids["b"])
+    for name, replicas in (("a", 0), ("b", 3)):
+        mode = {"Mode": {"Replicated": {"Replicas": replicas}}}
+        model.edit_service(model.ids[name], lambda spec, mode=mode: spec.update(mode))
+    model.time_passes(1)
+    assert model.versions_in_aliases("db") == {former.id}

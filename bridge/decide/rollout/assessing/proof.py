@@ -72,15 +72,22 @@ def partly_proved_version(
         if can_be_proved_only_via_alias(service, newest, context):
             awaits_the_alias = True
             continue
-        if newest.id not in service.secret_ids and not rollout.bindings[newest.secret].on_alias:
-            return None  # it has another version, even if it has baked on this one before
-        # The update that takes a server off the alias opens its record again.
-        has_baked = newest.has_baked(service.id) or _has_baked_without_failing(rollout, newest)
-        if not has_baked or rollout.health.crashes_after_rollout(newest):
+        if not _has_baked_with_tasks(rollout, newest):
             return None
     if awaits_the_alias or _has_file_that_no_task_has_tried(newest, target, rollouts, context):
         return newest
     return None
+
+
+def _has_baked_with_tasks(rollout: ServiceRollout, version: SecretVersion) -> bool:
+    service = rollout.service
+    if version.id not in service.secret_ids and not rollout.bindings[version.secret].on_alias:
+        return False  # it has another version, even if it has baked on this one before
+    if version.is_unproved_for_lack_of_tasks(service.id):
+        return False  # it was just scaled up, and its first tasks have yet to bake
+    # The update that takes a server off the alias opens its record again.
+    has_baked = version.has_baked(service.id) or _has_baked_without_failing(rollout, version)
+    return has_baked and not rollout.health.crashes_after_rollout(version)
 
 
 def _newest_version_if_candidate(target: SecretTarget, context: Context) -> SecretVersion | None:
