@@ -444,7 +444,7 @@ def retry(operator: Operator, *, name: str, reason: str, more: tuple[str, ...] =
 @click.option("--now", is_flag=True, help="Revoke the former credential as soon as it is unused.")
 @click.option("--revoke-first", is_flag=True, help="Revoke it while in use; causes an outage.")
 def rotate(operator: Operator, *, name: str, now: bool, revoke_first: bool, reason: str) -> str:
-    """Create a new generation of a leased credential, and roll its services to it.
+    """Request a new leased credential or certificate, and roll its services to it.
 
     The former credential expires `lease.grace` after its last task has exited. Needs only the
     swarm.

@@ -287,8 +287,16 @@ def _rotations(goal: WaitGoal, verdicts: Verdicts) -> dict[tuple[str, str], Vers
                 outcome,
                 fields=FieldChanges.of(replaced=replaced),
                 freed=tuple(value for value in values if value.fields),
+                former_version=outcome.former_version or _only_earlier_version(verdict),
             )
     return rotations if wait_exit_code(verdicts) == Exit.DONE else {}
+
+
+def _only_earlier_version(verdict: WaitVerdict) -> int | None:
+    """Return 1 if v2 has brought a new value so soon that v1 had not stayed up yet; else None."""
+    origin = verdict.status.since if verdict.status else None
+    is_named = verdict.outcome is None or verdict.outcome.freed
+    return 1 if origin and origin.version - 1 == 1 and not is_named else None
 
 
 def _former_name(secret: str, outcome: VersionOutcome) -> str:

@@ -100,6 +100,13 @@ def test_a_value_without_a_name_is_described_only_in_the_text():
     assert "the last version that worked before v3 may be revoked" in line
 
 
+def test_a_first_version_is_named_although_it_had_not_stayed_up():
+    rotated = {CONTENT_ORIGIN: ContentOrigin(2, created(2), rotated=True).write()}
+    may_revoke, (line,) = waited(swarm({UNUSED: PATH_CREATED}, BAKED | rotated), 2)
+    assert may_revoke == ["v1"]
+    assert "Its value of version 1 may be revoked" in line
+
+
 def test_a_former_credential_without_a_known_name_gets_no_description():
     world = leased_world([generation_secret(3)], [service_of("api", "db_v3")])
     status = status_of(world, desired_of(secrets=[leased("api")]))
