@@ -8,10 +8,13 @@ import sys
 import click
 from rich.console import Console
 
-from demo.dual_validity import SECRET, DualValidity
+from demo.dual_validity import SECRET as CREDENTIAL
+from demo.dual_validity import DualValidity
 from demo.narrator import Narrator
 from demo.scene import CannotRun, Scene
 from demo.story import Story
+from demo.typo import SECRET as PASSWORD
+from demo.typo import Typo
 from tests.support.isolation import forget_host_settings
 from tests.support.processes import DidNotStart
 from tests.support.requirements import missing
@@ -54,24 +57,29 @@ def main(*, shell: bool) -> None:
 
 def _story(scene: Scene, console: Console, *, own_swarm: bool) -> int:
     narrator = Narrator(scene, console)
-    # The tasks that log in mount this machine's Python and the database's socket.
-    credential = None if own_swarm else DualValidity(scene, narrator)
-    scene.write_config({SECRET: credential.entry()} if credential else {})
+    with_database: dict[str, Typo | DualValidity] = {}
+    if not own_swarm:  # the tasks that log in mount this machine's Python and the database's socket
+        database = scene.start_database()
+        with_database = {
+            PASSWORD: Typo(scene, narrator, database),
+            CREDENTIAL: DualValidity(scene, narrator, database),
+        }
+    scene.write_config({name: part.entry() for name, part in with_database.items()})
     story = Story(scene=scene, narrator=narrator, shown_secret=scene.secret)
     story.begin()
     results = [
         story.deploy("A deploy: the stack's file names the alias, and no version", 1),
         story.rotate(2),
     ]
-    if credential:
-        credential.start_service()
+    for part in with_database.values():
+        part.start_service()
     results.append(story.deploy("The same file again: the rotation stays", 2))
     results.append(story.fail(3))
-    if credential:
-        story.shown_secret = SECRET
-        results.append(credential.rotate())
-    else:
-        console.print("\nTo see a database credential rotate too, run it without DOCKER_HOST.")
+    for name, part in with_database.items():
+        story.shown_secret = name
+        results.append(part.rotate())
+    if own_swarm:
+        console.print("\nTo see a precheck and a database credential, run it without DOCKER_HOST.")
 
     if not all(results):
         console.print("\n[red]Not everything was as it should be.[/]")

@@ -8,6 +8,7 @@ from demo.narrator import ROTATION_TIMEOUT, Narrator
 from demo.scene import MOUNT, CannotRun, Scene
 from tests.support.lab import ROOT, Lab
 from tests.support.logins import HEALTH, LoginLoad
+from tests.support.postgres import Postgres
 from tests.support.processes import eventually
 
 SECRET = "shop_dsn"
@@ -21,8 +22,8 @@ class _Database:
 
     name = "shop"
 
-    def __init__(self, scene: Scene) -> None:
-        self.server = server = scene.start_database()
+    def __init__(self, scene: Scene, server: Postgres) -> None:
+        self.server = server
         options = ["--kind=postgresql", f"--database={self.name}", "--user=postgres"]
         options += [f"--address={server.host}:{server.port}", "--tls=disable"]
         # There is no configuration yet, and this command needs none.
@@ -43,10 +44,10 @@ class _Database:
 class DualValidity:
     """Rotates from Vault, and judges by PostgreSQL's users and the tasks' logins alone."""
 
-    def __init__(self, scene: Scene, narrator: Narrator) -> None:
+    def __init__(self, scene: Scene, narrator: Narrator, server: Postgres) -> None:
         self._scene = scene
         self._narrator = narrator
-        self._database = _Database(scene)
+        self._database = _Database(scene, server)
         lab = Lab(scene.folder, scene.engine, scene.vault)
         self._load = LoginLoad(
             lab, self._database.server, self._database, _SERVICE, secret="", pause=0.1, create=False

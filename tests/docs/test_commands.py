@@ -98,6 +98,8 @@ def test_the_demo(tmp_path: Path) -> None:
     assert "v3 failed on shop_" in result.stdout.partition("$ vault kv get")[2]
     for line in ("PostgreSQL accepts both users", "PostgreSQL has dropped", ", 0 were refused"):
         assert line in result.stdout
+    for line in ("PrecheckFailed", "0 tasks were started with the typo", "1 may be revoked"):
+        assert line in result.stdout
         assert line in (ROOT / "README.md").read_text()
     assert "<nil>" not in result.stdout
 
