@@ -12,6 +12,8 @@ from bridge.decide.context import Context
 from bridge.decide.versions.approvals import is_damage_approved
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Step, Write
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.probe import digest_of_prechecks
 from bridge.model.cycle.actions import CreateSecret, DuePrechecks, NoteState
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
@@ -39,6 +41,7 @@ def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
     if any((v.identity, v.shape) == (create.identity, secret.content.shape) for v in versions):
         return target  # it is only recreated
     failure = latest_precheck_failure(target, context)
+    failure = failure and _under_present_settings(failure, secret)
     own_failure = failure if failure and failure.identity == create.identity else None
     worked = (v for v in versions if v.counts_as_working and not v.is_quarantined_for_all)
     due = DuePrechecks(
@@ -52,6 +55,17 @@ def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
     if own_failure is None or due.may_go_untested:
         return target
     return _with_hold_for_failure(target, own_failure, context.now)
+
+
+def _under_present_settings(failure: ContentVerdict, secret: DesiredSecret) -> ContentVerdict:
+    """Return a refusal under other settings as one that stands until a new try passes."""
+    if failure.tries is None or failure.applies_to(failure.identity, secret):
+        return failure
+    digest, refused = digest_of_prechecks(secret.prechecks), failure.tries.refused
+    if digest != failure.tries.digest:
+        refused = tuple(range(len(secret.prechecks)))  # the positions may be of other servers
+    tries = replace(failure.tries, digest=digest, count=0, refused=refused)
+    return replace(failure, shape=secret.content.shape, tries=tries)
 
 
 def _may_go_untested(
@@ -90,17 +104,22 @@ def latest_precheck_failure(target: SecretTarget, context: Context) -> ContentVe
     The current version may repeat the refused value. A refusal ends once that write or a later one
     is mirrored.
     """
-    secret = target.secret
-    mirrored = [v.identity.order for v in target.all_versions if v.shape == secret.content.shape]
-    verdicts = (context.memory.verdicts.get(secret.name), context.swarm.verdicts.get(secret.name))
-    failures = (
-        verdict
-        for verdict in verdicts
-        if verdict and verdict.tries and verdict.applies_to(verdict.identity, secret)
-        if verdict.identity == target.current
-        or (verdict.tries.refused and all(order < verdict.identity.order for order in mirrored))
-    )
+    name = target.secret.name
+    verdicts = filter(None, (context.memory.verdicts.get(name), context.swarm.verdicts.get(name)))
+    failures = (verdict for verdict in verdicts if _does_failure_stand(verdict, target))
     return max(failures, key=lambda v: (v.identity == target.current, v.tried_at), default=None)
+
+
+def _does_failure_stand(verdict: ContentVerdict, target: SecretTarget) -> bool:
+    secret, versions = target.secret, target.all_versions
+    if not (verdict.tries and secret.prechecks):
+        return False
+    if verdict.applies_to(verdict.identity, secret):
+        if verdict.identity == target.current:
+            return True
+        versions = tuple(version for version in versions if version.shape == verdict.shape)
+    is_unmirrored = all(version.identity.order < verdict.identity.order for version in versions)
+    return is_unmirrored and bool(verdict.tries.refused)
 
 
 def _are_all_services_down(target: SecretTarget, context: Context) -> bool:

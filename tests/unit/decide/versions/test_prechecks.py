@@ -380,6 +380,31 @@ def test_a_refusal_outlasts_a_write_to_another_field_and_restarts(server):
     assert (bench.specs, bench.look().verdicts) == ([["p1"], ["p2"]], {})
 
 
+@pytest.mark.parametrize(
+    "settings",
+    [{"format": Format.JSON}, {"prechecks": (replace(PRECHECK, port=6380),)}],
+    ids=["format", "precheck"],
+)
+def test_a_refusal_outlasts_other_settings_until_a_try_passes(server, settings):
+    bench = Checked()
+    bench.rotate("db", pw="typo")
+    server.is_away = True
+    bench.reconfigure(**settings)
+    bench.settle()
+    assert "write a corrected value" in bench.run("approve pw", code=3)
+    server.is_away, server.accepts_all = False, True
+    bench.seconds_pass(90)
+    assert ("typo" in bench.values[0], bench.look().verdicts) == (True, {})
+
+
+def test_a_refusal_ends_with_the_precheck(server):
+    bench = Checked()
+    bench.rotate("db", pw="typo")
+    bench.reconfigure(prechecks=())
+    bench.settle()
+    assert (bench.values, bench.look().verdicts) == (["typo"], {})
+
+
 def test_sync_does_not_finish_during_a_further_try(server):
     bench = Checked()
     bench.rotate("db", pw="typo")
