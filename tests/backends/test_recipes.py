@@ -155,6 +155,23 @@ def test_rotation_restores_logins_after_a_redis_restart(scene: Scene, followed: 
     assert scene.source.accepts(scene.holders.held())
 
 
+@pytest.mark.parametrize("followed", ["redis"], indirect=True)
+def test_precheck_replaces_a_user_that_redis_has_dropped(scene: Scene, followed: Followed) -> None:
+    lab, server = scene.lab, followed.server
+    lab.change(SECRET, precheck={"url": f"redis://{HOST}:{server.port}", "interval": "1s"})
+    lab.start().wait_for("leads")
+    lab.cli("rotate", scene.name, "--wait=ended")
+    lost = scene.holders.held()
+    server.close()
+    server.start()
+    eventually(lambda: bool(scene.load.failures))
+    scene.load.stop()
+    scene.load.failures.clear()
+    eventually(lambda: any(task.files != lost for task in scene.holders.tasks()))
+    lab.cli("sync")
+    assert scene.source.accepts(scene.holders.held())
+
+
 @pytest.mark.parametrize("followed", ["mariadb"], indirect=True)
 def test_precheck_finds_a_user_that_mariadb_has_lost(scene: Scene, followed: Followed) -> None:
     """Vault goes on renewing its lease. The password survives a reload of the configuration."""

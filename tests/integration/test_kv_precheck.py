@@ -1,12 +1,17 @@
 """A mistyped KV value costs no task: its server must accept it first."""
 
+import ssl
 import threading
+from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
 from psycopg.sql import SQL, Identifier, Literal
 
+from bridge.model.configuration.probe import Engine, Precheck
+from bridge.servers.prechecks import try_value
+from tests.support.certificates import Authority
 from tests.support.prechecks import rotate_past_a_typo
 from tests.support.processes import eventually
 
@@ -65,6 +70,29 @@ def test_check_refuses_a_precheck_that_tests_nothing_and_follows_no_redirect(lab
     assert "/open accepts a wrong value" in said
     assert "status 302" in said
     assert sorted(api.paths) == ["/moved", "/open"]
+
+
+def test_no_value_goes_to_a_server_whose_certificate_is_not_trusted(tmp_path):
+    authority, context = Authority(tmp_path / "ca"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*authority.issue("api"))
+    with ThreadingHTTPServer(("127.0.0.1", 0), Api) as server:
+        server.keys, server.paths = {"k"}, []
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        precheck = Precheck(
+            engine=Engine.HTTP,
+            host="127.0.0.1",
+            port=server.server_port,
+            user_field="",
+            url=f"https://127.0.0.1:{server.server_port}/me",
+            headers=tuple(HEADERS.items()),
+        )
+        failure = try_value(precheck, {"password": "k"})
+        requested = list(server.paths)
+        trusted = try_value(replace(precheck, ca_file=str(authority.file)), {"password": "k"})
+        server.shutdown()
+    assert (failure.is_refusal, requested, trusted) == (False, [], None)
+    assert "certificate" in failure.message
 
 
 def test_check_refuses_a_postgresql_that_asks_for_no_password(lab, postgres):
