@@ -3,7 +3,7 @@
 import re
 from fnmatch import fnmatchcase
 
-from tests.docs.pages import bash, blocks, sections, tools
+from tests.docs.pages import bash, blocks, instead, sections, tools
 from tests.docs.team import for_the_company
 from tests.support.company import MOUNT, RIGHTS, documented_rights
 from tests.support.lab import ROOT
@@ -62,11 +62,12 @@ class SecurityTeam:
         self.company.assert_other_team_is_untouched()
         return output
 
-    def follow(self, page, title, marker, code=0, *, typed="", **variables):
+    def follow(self, page, title, marker, code=0, *, typed="", names=None, **variables):
         """Run the block of a section that has this marker.
 
         Args:
             typed: The user's input.
+            names: Replacements, with which the block is about another secret.
             variables: Those that the page tells its reader to set.
         """
         section = sections(page)[title]
@@ -79,7 +80,7 @@ class SecurityTeam:
         (self.folder / "typed").write_text(typed)
         settings = "".join(f"{name}={value}\n" for name, value in variables.items())
         # `set -e` would overlook a failure in front of `&&`.
-        commands = block.replace("&&\n", "\n")
+        commands = instead(block, names or {}).replace("&&\n", "\n")
         return self.sh(f"set -e\nexec <typed\n{settings}{commands}", code, further)
 
     def advice(self, part):

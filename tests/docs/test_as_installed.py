@@ -68,12 +68,15 @@ def test_rotate_from_vault(installed):
     installed.wait_for("api_key")
     installed.rotate_database_credentials()
 
-    installed.sh("printf k-2 > new-key")
-    titles = "See what you have", "Rotate and retire the old value", "See the result"
-    assert "version 1 may be revoked" in installed.follow(FROM_VAULT, *titles)
-    assert installed.file("api_key") == "k-2"
-    installed.sh(instead(script_of(FROM_VAULT, "Go back"), {"-version=2": "-version=1"}))
-    assert installed.file("api_key") == "k-123"
+    installed.follow(FROM_VAULT, "See what you have")
+    installed.sh("printf third > new-password")
+    rotate = script_of(FROM_VAULT, "Rotate and retire the old value")
+    assert "The new one is untested" in installed.sh(rotate, 3)
+    tested = script_of(FROM_VAULT, "Without a precheck")
+    assert "version 2 may be revoked" in installed.sh(f"version=3\n{tested}")
+    assert installed.file("db_password") == "third"
+    installed.follow(FROM_VAULT, "Go back")
+    assert installed.file("db_password") == "second"
     former = installed.logs_in()
     installed.follow(FROM_VAULT, "Pause and resume", "Rotate a database credential now")
     assert installed.logs_in() != former
@@ -83,7 +86,7 @@ def test_rotate_from_vault(installed):
     installed.follow(FROM_VAULT, "Pass a closed window")
     summary = "vault kv get -field=summary secret/bridge-status/default/requests"
     eventually(lambda: "approve" in installed.sh(summary))
-    installed.sh("vault-bridge wait secret/shop/api --version 4")
+    installed.sh("vault-bridge wait secret/shop/api --version 2")
     assert installed.file("api_key") == "k-4"
 
     former = installed.logs_in()

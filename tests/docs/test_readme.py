@@ -4,9 +4,11 @@ import re
 import shlex
 
 import click
+import pytest
 import yaml
 
 from bridge.cli import cli
+from bridge.config.load import load
 from bridge.setup.first_config import Answers, InitialSecret, config_text
 from docs.man_page import all_commands
 from tests.docs.pages import yaml_blocks
@@ -30,5 +32,13 @@ def test_the_entry_is_the_one_that_init_writes():
     secret = InitialSecret.read(re.search(r" init --secret (\S+)", readme)[1])
     written = yaml.safe_load(config_text(Answers(address="https://vault", secrets=(secret,))))
     del written["secrets"]["db_password"]["services"]  # it is empty, which is the default
-    (entry,) = yaml_blocks(readme)
+    _, entry = yaml_blocks(readme)
     assert yaml.safe_load(entry) == {"secrets": written["secrets"]}
+
+
+@pytest.mark.parametrize("page", ["README.md", "docs/how-to/rotate-from-vault.md"])
+def test_the_entries_with_a_precheck_are_valid(page, tmp_path):
+    vault = "vault: {address: 'https://vault', auth: {method: token, token_file: token}}\n"
+    (tmp_path / "bridge.yaml").write_text(vault + yaml_blocks((ROOT / page).read_text())[0])
+    secrets = load(str(tmp_path / "bridge.yaml"), {}).desired.secrets
+    assert {len(secret.prechecks) for secret in secrets} == {1}

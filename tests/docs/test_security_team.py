@@ -21,9 +21,9 @@ __all__ = ["site"]  # fixtures
 pytestmark = [pytest.mark.delivery, pytest.mark.timeout(3000)]
 
 FROM_VAULT = "docs/how-to/rotate-from-vault.md"
-STORED = "docs/how-to/rotate-without-leases.md"
 LEAK = (leak_page.PAGE, "A value in KV")
 ROTATE = (FROM_VAULT, "Rotate and retire the old value", "kv patch")
+API = {"shop/db": "shop/api"}
 SET_UP, WRITE, NAME = (
     "Set a folder up once",
     "Write a secret to the folder",
@@ -111,18 +111,18 @@ class Shop:
         assert (site.file(TOKEN), site.file("api_key")) == ("m-1", "k-123")
         _rotate_one_field(site, self.team)
 
-    def write_key(self, value, code=0):
-        (self.team.folder / "new-key").write_text(value)
-        return self.team.follow(*ROTATE, code)
+    def write_key(self, value, code):
+        (self.team.folder / "new-password").write_text(value)
+        return self.team.follow(*ROTATE, code, names=API | {"password=": "key="})
 
     def rotate_and_go_back(self):
         site, team = self.site, self.team
-        assert "may be revoked" in self.write_key("k-2")
+        assert "The new one is untested" in self.write_key("k-2", 3)
+        tested = team.follow(FROM_VAULT, "Without a precheck", "wait", names=API, version=2)
+        assert "may be revoked" in tested
         assert "api_key" in team.follow(FROM_VAULT, "See what you have", "list")
-        team.follow(FROM_VAULT, "See the result", "kv get")
-        team.follow(STORED, "Find secrets that nobody rotates", "--overdue")
         self.write_key("typo", 5)
-        team.follow(FROM_VAULT, "Go back", "kv rollback")
+        team.follow(FROM_VAULT, "Go back", "kv rollback", names=API)
         assert site.file("api_key") == "k-2"
         (former,) = site.database.users()
         team.follow(FROM_VAULT, "Rotate a database credential now", "kv put")
@@ -130,12 +130,11 @@ class Shop:
 
     def replace_a_password(self):
         site, team = self.site, self.team
-        team.follow(STORED, "", "kv patch", typed='{"password": "second"}')
-        team.follow(STORED, "", "kv destroy", old=1)
+        team.sh("vault kv patch secret/shop/db password=second && vault-bridge wait secret/shop/db")
         team.sh("vault kv patch secret/shop/db note=copied && vault-bridge wait secret/shop/db")
         team.follow(*LEAK, "kv patch", typed='{"password": "third"}', field="password")
         team.follow(*LEAK, "kv destroy", leaked="2,3")
-        assert _destroyed(site, "shop/db") == [1, 2, 3]
+        assert _destroyed(site, "shop/db") == [2, 3]
         assert site.file("db_password") == "third"
 
     def arrives(self, value):
@@ -184,7 +183,7 @@ def test_every_command_of_its_pages_and_the_printed_advice(site):
     shop.replace_a_password()
     shop.take_advice()
     shop.pass_a_closed_window()
-    texts = [*sections(FROM_VAULT).values(), *sections(STORED).values(), sections(LEAK[0])[LEAK[1]]]
+    texts = [*sections(FROM_VAULT).values(), sections(LEAK[0])[LEAK[1]]]
     assert {block for text in texts for block in blocks(text)} <= shop.team.followed
     assert shop.site.refusals() == []
 
@@ -208,7 +207,8 @@ def test_a_week_after_moving_in(site):
 
     path = "secret/shop/swarm/mail_token"
     (rotate,) = blocks(sections(FROM_VAULT)[ROTATE[1]])
-    rotate = instead(rotate, {"secret/shop/api": path, "key=@": "value=@"})
+    names = {"secret/shop/db": path, "password=@new-password": "value=@new-key"}
+    rotate = instead(rotate, names | {"unused": "unused --assume-tested"})
     assert re.search(
         r"value of version 1 may be revoked", team.sh(f"printf m-2 > new-key\n{rotate}")
     )

@@ -71,13 +71,12 @@ def test_documented_commands_work_on_a_recreated_path(lab):
     wait(lab, "--version", "1", "--until", "unused", "--assume-tested")
     assert lab.swarm.read(lab.name("api"), "key") == [value]
 
-    (lab.folder / "new-key").write_text(value := lab.canary())
-    follow_page(lab, "Rotate and retire the old value", {"shop/api": "key"})
+    (lab.folder / "new-password").write_text(value := lab.canary())
+    names = {"shop/db": "key", "password=": "key=", "unused": "unused --assume-tested"}
+    assert "may be revoked" in follow_page(lab, "Rotate and retire the old value", names)
     lab.vault.write(lab.mount, "key", key="poison")
     wait(lab, code=5)
-    names = {"default": lab.name("bridge"), "api_key": lab.name("key")}
-    assert "v3 failed on" in follow_page(lab, "See the result", names)
-    follow_page(lab, "Go back", {"shop/api": "key"})
+    follow_page(lab, "Go back", {"shop/db": "key"})
     assert lab.swarm.read(lab.name("api"), "key") == [value]
     assert "key is unchanged" in wait(lab, "--until", "unused", "--assume-tested", code=3)
 
