@@ -3,13 +3,12 @@
 from contextlib import closing
 
 import pytest
-import redis
 
 from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.servers.database_login import log_in
 from tests.support.backends import HOST, MariaDb, Redis
-from tests.support.prechecks import rotate_past_a_typo
+from tests.support.prechecks import rotate_past_a_typo, set_user
 
 pytestmark = pytest.mark.backends
 
@@ -19,11 +18,6 @@ def cache(require, tmp_path):
     require(Redis.program)
     with closing(Redis(tmp_path / "redis")) as server:
         yield server
-
-
-def set_user(cache, *rules):
-    with redis.Redis(HOST, cache.port, username="vault", password=cache.password) as admin:
-        admin.execute_command("ACL", "SETUSER", *rules)
 
 
 def test_a_mistyped_password_of_redis_starts_no_task(lab, cache):

@@ -14,13 +14,12 @@ from typing import Any
 import pytest
 from psycopg.sql import SQL, Identifier, Literal
 
-from tests.backends.test_precheck import set_user
-from tests.integration.test_kv_precheck import HEADERS, Api
 from tests.integration.vault_status import enable, wait
 from tests.support.backends import HOST, MariaDb, Redis
 from tests.support.certificates import Authority
 from tests.support.clients import accepts
 from tests.support.holders import Holders, Load
+from tests.support.prechecks import HEADERS, Api, set_user
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.backends]
 

@@ -3,7 +3,7 @@
 import ssl
 import threading
 from dataclasses import replace
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
@@ -12,28 +12,8 @@ from psycopg.sql import SQL, Identifier, Literal
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.servers.prechecks import try_value
 from tests.support.certificates import Authority
-from tests.support.prechecks import rotate_past_a_typo
+from tests.support.prechecks import HEADERS, Api, rotate_past_a_typo
 from tests.support.processes import eventually
-
-HEADERS = {"Authorization": "Bearer {{ password }}"}
-
-
-class Api(BaseHTTPRequestHandler):
-    """`/me` needs a key, `/open` needs none, `/moved` redirects, and `/hangs` waits."""
-
-    def do_GET(self):
-        key = self.headers["Authorization"].encode("latin-1").decode().removeprefix("Bearer ")
-        self.server.paths.append(self.path)
-        if self.path == "/hangs":
-            self.server.release.wait()
-        usual = 200 if key in self.server.keys else 401
-        self.send_response({"/open": 200, "/moved": 302}.get(self.path, usual))
-        self.send_header("Location", "/open")
-        self.end_headers()
-        self.wfile.write(key.encode())  # providers quote a wrong key
-
-    def log_message(self, *_):
-        pass
 
 
 @pytest.fixture

@@ -1,11 +1,40 @@
-"""One rotation with a typo and its correction, for each kind of server that `precheck` asks."""
+"""The servers that `precheck` asks in tests, and one rotation with a typo and its correction."""
 
 from collections.abc import Callable
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 
+import redis
+
 from tests.integration.vault_status import enable, wait
+from tests.support.clients import HOST
 from tests.support.lab import Lab
 from tests.support.processes import eventually
+
+HEADERS = {"Authorization": "Bearer {{ password }}"}
+
+
+class Api(BaseHTTPRequestHandler):
+    """`/me` needs a key, `/open` needs none, `/moved` redirects, and `/hangs` waits."""
+
+    def do_GET(self):
+        key = self.headers["Authorization"].encode("latin-1").decode().removeprefix("Bearer ")
+        self.server.paths.append(self.path)
+        if self.path == "/hangs":
+            self.server.release.wait()
+        usual = 200 if key in self.server.keys else 401
+        self.send_response({"/open": 200, "/moved": 302}.get(self.path, usual))
+        self.send_header("Location", "/open")
+        self.end_headers()
+        self.wfile.write(key.encode())  # providers quote a wrong key
+
+    def log_message(self, *_):
+        pass
+
+
+def set_user(cache, *rules):
+    with redis.Redis(HOST, cache.port, username="vault", password=cache.password) as admin:
+        admin.execute_command("ACL", "SETUSER", *rules)
 
 
 def rotate_past_a_typo(lab: Lab, precheck: Any, accept: Callable[[str], object]) -> None:
