@@ -161,7 +161,7 @@ USUAL_STEPS: Mapping[Reason, Steps] = {
         _writer_step(
             "revoke its value",
             when="the version in use does not share it",
-            page="how-to/rotate-without-leases.md",
+            page="how-to/rotate-from-vault.md",
         ),
     ),
     Reason.OVERDUE: (
