@@ -41,6 +41,7 @@ from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.swarm import engine_rights as rights
 from bridge.model.swarm.service import STACK_LABEL, Reference
 from bridge.model.swarm.spec import spec_with_count
+from bridge.model.text.json_lists import EncodedList
 from bridge.model.versions.labels import INSTANCE, WOKEN
 
 _ID = re.compile("[a-z0-9]{25}")
@@ -57,7 +58,7 @@ def handle_request(
     record: Callable[[AllowedWrite], None] = lambda _: None,
     quota: TreeQuota | None = None,
 ) -> Any:
-    """Return the JSON that answers a request, or an iterator of it for a stream.
+    """Return the JSON that answers a request: an iterator for a stream, text for a long list.
 
     Args:
         target: The path with its query, as it was sent.
@@ -109,19 +110,21 @@ class _DockerApiRequest:
         }
 
     def services(self) -> Any:
-        return list(map(shown.visible_service, self._get("/services", **self.query)))
+        return EncodedList(map(shown.visible_service, self.engine.items("/services", **self.query)))
 
     def service(self) -> Any:
         return shown.visible_service(self._get(f"/services/{self.object_id}"))
 
     def tasks(self) -> Any:
-        return filter_fields(self._get("/tasks", **self.query), shown.TASK)
+        listed = self.engine.items("/tasks", **self.query)
+        return EncodedList(filter_fields(raw, shown.TASK) for raw in listed)
 
     def nodes(self) -> Any:
         return filter_fields(self._get("/nodes"), shown.NODE)
 
     def secrets(self) -> Any:
-        return [shown.visible_secret(raw, self.rules.instance) for raw in self._get("/secrets")]
+        listed = self.engine.items("/secrets")
+        return EncodedList(shown.visible_secret(raw, self.rules.instance) for raw in listed)
 
     def secret(self) -> Any:
         return shown.visible_secret(self._get(f"/secrets/{self.object_id}"), self.rules.instance)
@@ -144,7 +147,7 @@ class _DockerApiRequest:
             raise GuardRefusal(GuardRule.DRIVER, "a Docker secret may have no `Driver`")
         name = typed_body_field(self.body, str, "Name")
         driver = typed_body_field(self.body, str, "Templating", "Name")
-        siblings = self._docker_secrets_of_entry(typed_body_field(self.body, str, "Labels", SECRET))
+        siblings = self._siblings_of_new(typed_body_field(self.body, str, "Labels", SECRET))
         others = labels_inherited_from_former_alias(
             name, typed_body_field(self.body, dict, "Labels"), siblings.values()
         )
@@ -187,13 +190,16 @@ class _DockerApiRequest:
         """Count the trees' secrets, and refuse one of this name if the others fill the quota."""
         self.quota.forget()
         filters = json.dumps({"label": [f"{INSTANCE}={self.rules.instance}"]})
-        listed = self._get("/secrets", filters=filters)
-        others = [
-            each for each in map(_parse_docker_secret, listed) if each.labels.get(SECRET) != name
-        ]
-        room = self.rules.check_tree_quota(others)
-        index = max((raw["Version"]["Index"] for raw in listed), default=0)
-        self.quota.record_remaining_quota(self.rules, room - 1, index)
+        indexes = [0]
+
+        def others() -> Iterator[DockerSecret]:
+            for raw in self.engine.items("/secrets", filters=filters):
+                indexes.append(raw["Version"]["Index"])
+                if raw["Spec"]["Labels"].get(SECRET) != name:
+                    yield _parse_docker_secret(raw)
+
+        room = self.rules.check_tree_quota(others())
+        self.quota.record_remaining_quota(self.rules, room - 1, max(indexes))
 
     def update_secret(self) -> None:
         raw = self._get(f"/secrets/{self.object_id}")
@@ -364,10 +370,21 @@ class _DockerApiRequest:
         ids = sorted({ref.secret_id for ref in references if _ID.fullmatch(ref.secret_id)})
         return self._find_secrets(id=ids) if ids else {}
 
-    def _docker_secrets_of_entry(self, name: str) -> dict[str, DockerSecret]:
+    def _docker_secrets_of_entry(self, name: str, /, **more: list[str]) -> dict[str, DockerSecret]:
         if not self.rules.configured(name):
             return {}
-        return self._find_secrets(label=[f"{INSTANCE}={self.rules.instance}", f"{SECRET}={name}"])
+        labels = [f"{INSTANCE}={self.rules.instance}", f"{SECRET}={name}"]
+        return self._find_secrets(label=labels, **more)
+
+    def _siblings_of_new(self, secret: str) -> dict[str, DockerSecret]:
+        """Return the Docker secrets that count for a new one of a secret.
+
+        For a filter by labels alone, the engine copies all its secrets, so a tree would cost the
+        square of its size. Names have an index, and those in a tree begin with their secret's.
+        """
+        if self.rules.has_own_entry(secret):
+            return self._docker_secrets_of_entry(secret)  # its aliases may have any name
+        return self._docker_secrets_of_entry(secret, name=[secret])
 
     def _find_secrets(self, **filters: list[str]) -> dict[str, DockerSecret]:
         listed = self._get("/secrets", filters=json.dumps(filters))

@@ -4,6 +4,7 @@ import json
 import socket
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any
@@ -11,6 +12,7 @@ from urllib.parse import urlencode
 
 from bridge.guard.refusals import EngineError, NoAnswer
 from bridge.model.swarm.engine_rights import GUARD_WITHOUT_ENGINE
+from bridge.model.text.json_lists import CHUNK_SIZE, parse_items
 from bridge.model.text.masking import mask_engine_text
 
 TIMEOUT = 30.0
@@ -41,6 +43,12 @@ class GuardEngineConnection(HTTPConnection):
         with self._convert_errors_to_no_answer():
             content = self._send(method, path, body, query).read()
             return json.loads(content) if content else None
+
+    def items(self, path: str, **query: object) -> Iterator[Any]:
+        """Yield the items of a list that may be long. No other call may come before its end."""
+        with self._convert_errors_to_no_answer():
+            answer = self._send("GET", path, None, query)
+            yield from parse_items(iter(partial(answer.read, CHUNK_SIZE), b""))
 
     def stream(self, path: str, **query: object) -> Iterator[Any]:
         """Open a stream, and return its objects. They end with it, or after ``interrupt``."""

@@ -26,6 +26,7 @@ from bridge.guard.write_log import AllowedWrite, WriteLog, WriteVerb
 from bridge.model.reporting.events import Event
 from bridge.model.stored.state_size import shortened
 from bridge.model.swarm.engine_rights import GUARD_ENGINE_HINT, GUARD_REFUSAL_PREFIX, VERSION
+from bridge.model.text.json_lists import EncodedList
 from bridge.runtime.logs import describe_traceback, logger
 
 MAX_BODY = 4 * 1024 * 1024
@@ -139,12 +140,14 @@ class Guard:
             await send({"type": "http.response.start", "status": status, "headers": encoded})
             if isinstance(result, Iterator):
                 await self._stream(result, engine, receive, send)
-                result = b""
-            await send({"type": "http.response.body", "body": result})
+                result = [b""]
+            for number, chunk in enumerate(result, start=1):
+                is_last = number == len(result)
+                await send({"type": "http.response.body", "body": chunk, "more_body": not is_last})
 
     def _answer_request(
         self, engine: GuardEngineConnection, method: str, target: str, content: bytes
-    ) -> tuple[int, bytes | Iterator[Any]]:
+    ) -> tuple[int, list[bytes] | Iterator[Any]]:
         status: int
         path = shortened(target.partition("?")[0], _MAX_QUOTED)
         writes: list[AllowedWrite] = []
@@ -170,10 +173,12 @@ class Guard:
             logger().error(Event.UNEXPECTED_ERROR, error=describe_traceback(error))
             status, message = HTTPStatus.INTERNAL_SERVER_ERROR, "the guard failed; see its log"
         else:
-            return HTTPStatus.OK, result if isinstance(result, Iterator) else _encode_json_line(
-                result
-            )
-        return status, _encode_json_line({"message": message})
+            if isinstance(result, Iterator):
+                return HTTPStatus.OK, result
+            if isinstance(result, EncodedList):
+                return HTTPStatus.OK, result.chunks
+            return HTTPStatus.OK, [_encode_json_line(result)]
+        return status, [_encode_json_line({"message": message})]
 
     def _log_engine_error(self, error: EngineError, path: str, writes: list[AllowedWrite]) -> None:
         for write in writes:

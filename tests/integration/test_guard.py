@@ -238,6 +238,8 @@ def test_bodies_and_versions_have_limits(lab: Lab) -> None:
     assert _rule(swarm, swarm.create("fixed", swarm.labels("db", alias_of=""))) == ""
     made = (swarm.create(f"tree_{name}_v1", swarm.labels(f"tree_{name}")) for name in "abcde")
     assert [_rule(swarm, answer) for answer in made] == ["", "", "", "", "quota"]
+    later = (swarm.create(f"tree_a_v{n}", swarm.labels("tree_a")) for n in (2, 3, 4))
+    assert [_rule(swarm, answer) for answer in later] == ["", "", "quota"]
 
 
 def test_the_bridge_sees_the_same_swarm_and_nothing_more(lab: Lab) -> None:
@@ -255,7 +257,13 @@ def test_the_bridge_sees_the_same_swarm_and_nothing_more(lab: Lab) -> None:
         )
         event = next(each for each in events if each["Actor"]["ID"] == swarm.ids["api"])
         events.close()
-        answers = [guarded.services(), guarded.tasks(), guarded.secrets(), guarded.nodes(), event]
+        answers = [
+            guarded.services(),
+            guarded.tasks(),
+            [*guarded.secrets()],
+            guarded.nodes(),
+            event,
+        ]
         assert swarm.hidden not in json.dumps(answers)
         assert PrivateSwarm.ADDRESS not in json.dumps(answers)
 

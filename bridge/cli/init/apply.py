@@ -6,7 +6,7 @@ into Docker secrets, and is never printed. Only this part of `init` needs the se
 
 import os
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -107,7 +107,7 @@ def _open_credential_store(
 
 
 def _hand_made_name_clash_warnings(
-    answers: Answers, secrets: list[dict[str, Any]]
+    answers: Answers, secrets: Iterable[dict[str, Any]]
 ) -> Iterator[str]:
     """Yield a warning for each new entry whose name belongs to a hand-made Docker secret."""
     specs = (secret["Spec"] for secret in secrets)

@@ -4,7 +4,7 @@ An object that is not understood becomes ``UnparsedObject``, and blocks only the
 concerns.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache, partial
@@ -164,13 +164,12 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: ParseCache) -> 
     valid_nodes, invalid_nodes = _parse_each("node", raw_nodes, _parse_node_without_address)
     all_nodes = () if invalid_nodes else tuple(sorted(valid_nodes, key=lambda node: node.id))
     tasks = _with_states_of_nodes(tasks, task_ids_lost_in_reboot(tasks), all_nodes)
-    raw_secrets = swarm.secrets()
+    secret_indexes: dict[str, int] = {}
+    raw_secrets = _recording_indexes(swarm.secrets(), secret_indexes)
     parse_secret = parsed.cached(partial(_parse_secret, instance=instance))
     secrets, unread_secrets = _parse_each("secret", raw_secrets, parse_secret)
-    secret_indexes, _ = _parse_each("secret", raw_secrets, _id_and_index)
-    del raw_secrets
     state = _view_fields_from_state_config(swarm.config(state_config_name(instance)))
-    secrets += removed_versions(secrets, dict(secret_indexes), state["copies"])
+    secrets += removed_versions(secrets, secret_indexes, state["copies"])
     indexes, _ = _parse_each("service", swarm.services(), _id_and_index)
     after = dict(indexes)
     services = with_completed_services_marked(with_global_task_counts(services, tasks), tasks)
@@ -191,7 +190,15 @@ def _read_swarm(swarm: Swarm, instance: str, now: float, parsed: ParseCache) -> 
         all_nodes=all_nodes,
         unclear=frozenset(after) - {service.id for service in services if service},
     )
-    return SwarmObservation(view, down, node_ids, after | dict(secret_indexes))
+    return SwarmObservation(view, down, node_ids, after | secret_indexes)
+
+
+def _recording_indexes(raws: Iterable[Json], indexes: dict[str, int]) -> Iterator[Json]:
+    """Pass objects on one by one, and add their version indexes to ``indexes``."""
+    for raw in raws:
+        with suppress(*PARSE_ERRORS):
+            indexes.update([_id_and_index(raw)])
+        yield raw
 
 
 def refresh_observation(

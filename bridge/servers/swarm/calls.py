@@ -76,9 +76,9 @@ class Swarm:
         except NotFound:
             return None
 
-    def secrets(self) -> list[Json]:
+    def secrets(self) -> Iterator[Json]:
         """List all Docker secrets, without their data, which the engine never returns."""
-        return cast("list[Json]", self._read(rights.SECRETS))
+        return cast("Iterator[Json]", self._read(rights.SECRETS))
 
     def services(self, ids: Collection[str] = ()) -> list[Json]:
         """List all services, or those with the given ids, with their desired task counts."""

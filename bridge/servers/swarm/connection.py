@@ -11,6 +11,7 @@ No proxy and no ``~/.netrc`` is used, since bodies contain the data of Docker se
 
 import json
 import re
+from collections import deque
 from collections.abc import Iterator, Mapping
 from math import inf
 from typing import Any
@@ -36,9 +37,11 @@ from bridge.model.swarm.engine_rights import (
     GUARD_ENGINE_HINT,
     GUARD_REFUSAL_PREFIX,
     GUARD_WITHOUT_ENGINE,
+    SECRETS,
     VERSION,
     PermittedEngineCall,
 )
+from bridge.model.text.json_lists import CHUNK_SIZE, parse_items
 from bridge.model.text.masking import mask_engine_text
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.counters import ENGINE, RequestOutcome
@@ -128,6 +131,8 @@ class Connection:
     ) -> Any:
         """Send a request and return the answer's JSON; None if the answer is empty.
 
+        The list of Docker secrets is returned as an iterator, which parses one item at a time.
+
         Args:
             parts: Values for the placeholders in the path.
             verify_version: Check the API version first, since an older one would drop fields.
@@ -143,9 +148,9 @@ class Connection:
             verify_version
             and boot_clock() > self._version_confirmed_at + API_VERSION_TRUSTED_SECONDS
         )
-        answer = self._send(right.method, path, params, body, verify_version=verify_version)
+        answer = self._send(right, path, params, body, verify_version=verify_version)
         if _VERSION_MISMATCH.search(_error_message(answer)):  # refused, so it is safe to repeat
-            answer = self._send(right.method, path, params, body, verify_version=True)
+            answer = self._send(right, path, params, body, verify_version=True)
         if message := _error_message(answer):
             self._raise_if_denied(right, answer)
             if "Api-Version" not in answer.headers and "json" not in answer.headers.get(
@@ -158,9 +163,19 @@ class Connection:
                 )
             raise self._engine_error(answer.status_code, message)
         try:
+            if right is SECRETS:
+                # It is received now, since only a request can be cancelled, and never copied whole.
+                return self._items_in(deque(answer.iter_content(CHUNK_SIZE)))
             return answer.json() if answer.content else None
-        except ValueError as error:
+        except _TRANSPORT_ERRORS as error:
+            self.close()
             raise self._transport_error(error, AnswerLost) from None
+
+    def _items_in(self, chunks: deque[bytes]) -> Iterator[Json]:
+        try:
+            yield from parse_items(chunks.popleft() for _ in range(len(chunks)))
+        except ValueError as error:
+            raise self._transport_error(error) from None
 
     def events(self, right: PermittedEngineCall, params: Json) -> Iterator[Json]:
         """Yield the objects of a stream. The first one is empty and signals that it is open.
@@ -194,7 +209,7 @@ class Connection:
 
     def _send(
         self,
-        method: str,
+        right: PermittedEngineCall,
         path: str,
         params: Json | None,
         body: Json | None,
@@ -205,8 +220,9 @@ class Connection:
         try:
             answer = _send_and_count(
                 session,
-                method,
+                right.method,
                 self._url(path),
+                stream=right is SECRETS,
                 params=params,
                 data=None if body is None else json.dumps(body),
                 headers={"Content-Type": "application/json"},

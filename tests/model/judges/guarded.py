@@ -146,10 +146,15 @@ class _Engine:
             raise EngineError(HTTPStatus.NOT_FOUND, "not found")
         return copied(objects[object_id])
 
+    def items(self, path: str, **query: Any) -> Any:
+        return self.call("GET", path, **query)
+
 
 def _matches(raw: Json, filters: Mapping[str, list[str]]) -> bool:
     if "id" in filters:
         return raw["ID"] in filters["id"]
+    if not raw["Spec"]["Name"].startswith(tuple(filters.get("name", [""]))):
+        return False
     pairs = (text.partition("=") for text in filters["label"])
     return all(raw["Spec"]["Labels"].get(key) == value for key, _, value in pairs)
 

@@ -48,9 +48,14 @@ class Store:
                 raise NoAnswer("away")
             return self.secrets[path.rpartition("/")[2]]
         labels = dict(label.split("=") for label in json.loads(filters)["label"]).items()
-        listed = [raw for raw in self.secrets.values() if labels <= raw["Spec"]["Labels"].items()]
-        self.listed += len(listed)
-        return listed
+        # Like the engine, which has an index of names and none of labels.
+        start = tuple(json.loads(filters).get("name", [""]))
+        copied = [raw for raw in self.secrets.values() if raw["Spec"]["Name"].startswith(start)]
+        self.listed += len(copied)
+        return [raw for raw in copied if labels <= raw["Spec"]["Labels"].items()]
+
+    def items(self, path, filters):
+        return self.call("GET", path, filters=filters)
 
     def create(self, rules, quota):
         """Ask a guard for the first version of a new secret; return whether it is allowed."""
