@@ -17,6 +17,7 @@ import re
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
+from sys import intern
 from typing import NamedTuple
 
 from bridge.model.configuration.desired import DesiredSecret
@@ -30,7 +31,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import ALIAS_OF, PREFIX
 
 Key = Hashable
-"""The id of an object in the swarm, or a pair of a kind and a name."""
+"""The id of an object in the swarm, a name after its kind and a space, or another shared value."""
 
 
 AtRest = Callable[[str], bool]
@@ -39,13 +40,14 @@ AtRest = Callable[[str], bool]
 MANY_SERVICES = 3
 """The number of services from which a group may leave out some of a secret's services."""
 
-_SECRET, _SERVICE, _PATTERN, _VARIABLES = "secret", "service", "pattern", "variables"
+_SECRET, _SERVICE, _DOCKER_NAME = "secret ", "service ", "name "
+_PATTERN, _VARIABLES = "pattern", "variables"
 _VERSION_SUFFIX = re.compile(r"_v\d+(_[a-z0-9]+)?\Z")
 
 
 def secret_key(name: str) -> Key:
     """Return the key that stands for a configured secret in ``LinkIndex`` and its groups."""
-    return _SECRET, name
+    return intern(_SECRET + name)  # many objects mention it, in more than one index
 
 
 def service_key(name: str) -> Key:
@@ -53,7 +55,7 @@ def service_key(name: str) -> Key:
 
     The service need not exist.
     """
-    return _SERVICE, name
+    return intern(_SERVICE + name)
 
 
 def docker_name_key(name: str) -> Key:
@@ -61,7 +63,7 @@ def docker_name_key(name: str) -> Key:
 
     The key omits ``_vN``, so that all versions share it.
     """
-    return "name", _VERSION_SUFFIX.sub("", name.lower())
+    return intern(_DOCKER_NAME + _VERSION_SUFFIX.sub("", name.lower()))
 
 
 def changed_keys[K, V](before: Mapping[K, V], after: Mapping[K, V]) -> list[K]:
@@ -99,7 +101,7 @@ class LinkedObjects:
     @property
     def ids(self) -> set[str]:
         """Ids of the group's services and Docker secrets, and of its tasks on down nodes."""
-        return {key for key in self.keys | self.shared if isinstance(key, str)}
+        return {key for key in self.keys | self.shared if isinstance(key, str) and " " not in key}
 
     @property
     def secrets(self) -> set[str]:
@@ -133,7 +135,7 @@ class LinkedObjects:
 
 
 def _names_in_keys(kind: str, keys: Iterable[Key]) -> set[str]:
-    return {key[1] for key in keys if isinstance(key, tuple) and key[0] == kind}
+    return {key.removeprefix(kind) for key in keys if isinstance(key, str) and key.startswith(kind)}
 
 
 class _GraphNode(NamedTuple):
@@ -170,7 +172,7 @@ class LinkIndex:
         self._configured: tuple[DesiredSecret, ...] = ()
         self._patterns: frozenset[str] = frozenset()
         self._nodes: dict[Key, _GraphNode] = {}
-        self._holders: dict[Key, list[_GraphNode]] = {}
+        self._holders: dict[Key, tuple[_GraphNode, ...]] = {}  # lists take twice the memory
 
     def index_swarm(self, swarm: SwarmView) -> set[Key]:
         """Update the index to a new view of the swarm; return the keys of the changed objects."""
@@ -344,14 +346,14 @@ class LinkIndex:
                 dropped = dropped.difference(node.mounts) | set(former.needs).difference(node.needs)
             changed.update(filter(self._is_linked_to_managed_secret, dropped))
             for key in former.links:
-                holders = self._holders[key]
-                holders.remove(former)
-                if not holders:
-                    del self._holders[key]
+                holders = self._holders.pop(key)
+                at = holders.index(former)
+                if len(holders) > 1:
+                    self._holders[key] = holders[:at] + holders[at + 1 :]
         if node:
             self._nodes[own_key] = node
             for key in node.links:
-                self._holders.setdefault(key, []).append(node)
+                self._holders[key] = (*self._holders.get(key, ()), node)
         return changed
 
 

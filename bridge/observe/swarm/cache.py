@@ -356,7 +356,7 @@ def _referenced_secret_ids(service: Service, tasks: Iterable[Task]) -> frozenset
 
 
 class ParseCache:
-    """The parsed objects of the latest full read, each with the fields that show a change."""
+    """The parsed objects of the latest full read, each with a hash of what shows a change."""
 
     def __init__(self) -> None:
         self._previous: dict[str, tuple[object, object]] = {}
@@ -373,7 +373,7 @@ class ParseCache:
             # The index alone can miss a change: a restored swarm uses indexes again, and the engine
             # counts a service's tasks without a write.
             desired_tasks = (raw.get("ServiceStatus") or {}).get("DesiredTasks")
-            stamp = raw["Version"]["Index"], raw.get("UpdatedAt"), desired_tasks
+            stamp = hash((raw["Version"]["Index"], raw.get("UpdatedAt"), desired_tasks))
             entry = self._previous.pop(raw["ID"], None)
             if entry is None or entry[0] != stamp:
                 entry = stamp, parse(raw)
