@@ -25,12 +25,15 @@ from bridge.apply.contents import (
     stored_files,
 )
 from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_template
+from bridge.apply.digests import ValueDigests
 from bridge.apply.key_labels import KeyLabeller
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
 from bridge.apply.order import PlanSchedule
 from bridge.apply.prechecks import Prechecker
 from bridge.apply.removal import SecretRemover
+from bridge.apply.returned_values import ReturnedValues
+from bridge.apply.shared_values import SharedValueLabeller
 from bridge.apply.version_reader import version_reader
 from bridge.decide.versions.docker_names import FieldNames
 from bridge.errors import (
@@ -154,10 +157,12 @@ class Applier:
         clock: Callable[[], float] = boot_clock,
         writes: BackgroundWrites | None = None,
         rechecks: PeriodicLoginChecks | None = None,
+        digests: ValueDigests | None = None,
     ) -> None:
         self._writes = writes or BackgroundWrites(vault)
         self._vault = vault
-        self._read_version = version_reader(vault)
+        self._digests = digests or ValueDigests()
+        self._read_version = version_reader(vault, self._digests)
         self._swarm = SwarmWithLabelCopies(swarm, instance)
         self._instance = instance
         self._on_outcome = on_outcome
@@ -171,6 +176,7 @@ class Applier:
         )
         self._prechecker = Prechecker(clock)
         self.key_labeller = KeyLabeller(vault, self._swarm, clock)
+        self.shared_values = SharedValueLabeller(vault, self._swarm, self._digests, clock)
         self.values = IssuedCredentialValues()
         self.field_names: FieldNames | None = None  # the loop sets it for each plan
         self._switcher = AliasSwitcher(
@@ -225,7 +231,7 @@ class Applier:
                     outcomes.append(outcome)
                     self._on_outcome(outcome)
         finally:
-            self._read_version = version_reader(self._vault)  # forget the values
+            self._read_version = version_reader(self._vault, self._digests)  # forget the values
         self._applied_at = self._clock()
         return tuple(outcomes)
 
@@ -343,8 +349,9 @@ class Applier:
             now=time.time(),
             is_approved=action.preceding is not None and not action.predecessors,
         )
-        if damage.held:
-            message = describe_flaws(damage.held)
+        returned = ReturnedValues(action, self._digests, self._read_version, comparer)
+        if held := damage.held or returned.flaws():
+            message = describe_flaws(held)
             return self._outcome_for_refused_content(action, Reason.CONTENT_DAMAGED, message)
         is_resync = action.reason == Reason.CONTENT_CHANGED
         if is_resync and (broken := broken_by_template(damage.flaws, fields)):
@@ -377,9 +384,12 @@ class Applier:
         labels = labels | labels_naming_equal_secrets(self._swarm, action, data, comparer)
         if action.content.lease:
             labels |= self._lease_manager.read_user_location_label(action.content.lease.role)
-        record = FieldComparer(action, version.fields, comparer, self._read_version).record()
+        record = FieldComparer(
+            action, version.fields, comparer, self._read_version, self._digests
+        ).record()
         if len(text := record.write()) <= _MAX_RECORD_LENGTH:
             labels[FIELDS] = text
+        labels |= self.shared_values.labels_for(action)
         if action.repeats_rolled_back_values(labels.get(SAME_BYTES), record.dates):
             labels |= action.continued_rollback.labels
         dates = content_dates_of(comparer, action, data, record)

@@ -13,10 +13,12 @@ from contextlib import suppress
 from dataclasses import replace
 
 from bridge.apply.contents import ContentComparer, FileContents
+from bridge.apply.digests import ValueDigests
 from bridge.apply.version_reader import ReadVersion, field_names_in_vault, read_kv_fields
 from bridge.errors import ContentRefused, VaultError, VaultRefused
-from bridge.model.content.fields import fields_as_strings
-from bridge.model.content.payload import fields_used, render_files
+from bridge.model.content.fields import comparable_values, leaves_of, maps_and_lists_among
+from bridge.model.content.payload import fields_used, leaves_used, render_files
+from bridge.model.content.values import credential_in, values_in
 from bridge.model.cycle.actions import CreateSecret
 from bridge.model.stored.content_dates import ContentDates, FieldRecord
 from bridge.model.stored.docker_secret import StoredFile
@@ -170,6 +172,7 @@ class FieldComparer:
         fields: Mapping[str, object],
         files: ContentComparer,
         read: ReadVersion,
+        digests: ValueDigests,
     ) -> None:
         self._action = action
         content = action.content
@@ -180,20 +183,30 @@ class FieldComparer:
         self._values = self._with_safe_names(fields)
         self._files = files
         self._read = read
+        self._digests = digests
+        self._versions = list(map(self._with_leaves_in_record, action.earlier_content.versions))
         self._names_by_file: dict[str, tuple[str, ...]] = {}
-        named = self._values.keys() & fields.keys()
+        named = self._values.keys() & leaves_of(fields).keys()
         for file, file_content in content.by_file.items():
-            used = fields_used(file_content)
             if file in named or not content.every_field:
-                self._names_by_file[file] = tuple(sorted(named if used is None else used & named))
+                self._names_by_file[file] = tuple(sorted(leaves_used(file_content, named)))
+
+    def _with_leaves_in_record(self, version: SecretVersion) -> SecretVersion:
+        """Return an earlier version whose record names leaves, or else has no record."""
+        record = version.fields
+        if not (record and maps_and_lists_among((*record.dates, *record.unread), self._values)):
+            return version
+        leaves = field_names_in_vault(version, self._action.content, self._read)
+        return replace(version, fields=record.with_leaves(leaves) if leaves else None)
 
     def _with_safe_names(self, fields: Mapping[str, object]) -> dict[str, str]:
         """Return the values, with a placeholder for each name that may itself be a secret value.
 
         `vault kv patch PATH c2VjcmV0dA==` takes all before the first `=` for a field's name.
         """
-        values = _comparable_values(fields)
-        unsafe = [f for f in values.keys() - self._safe_names if not values[f].strip("=")]
+        values = comparable_values(fields)
+        unknown = (values.keys() & fields.keys()) - self._safe_names
+        unsafe = [name for name in unknown if not values[name].strip("=")]
         for number, name in enumerate(unsafe, start=1):
             del values[name]
             values[f"(field {number} without a value)"] = ""
@@ -203,7 +216,7 @@ class FieldComparer:
         """Return the record for the label ``fields``."""
         action = self._action
         names = set[str]().union(*self._names_by_file.values())
-        versions = action.earlier_content.versions
+        versions = self._versions
         for version in versions:
             is_copy = version.identity == action.identity
             if is_copy and version.fields and version.fields.dates.keys() == names:
@@ -244,7 +257,7 @@ class FieldComparer:
                 holders = self._holders_by_files(version, is_equal)
             else:
                 names.update(() if version.fields else record.removed)
-                holders = self._holders(names, _comparable_values(fields))
+                holders = self._holders(names, comparable_values(fields))
             for name, holder in sorted(holders.items()):
                 if holder is None:
                     gone[version.id] = (*gone.get(version.id, ()), name)
@@ -255,9 +268,10 @@ class FieldComparer:
     def _holders(self, names: set[str], former: Mapping[str, str]) -> dict[str, str | None]:
         """Return for each field that lost its value which field has it now; None if none has."""
         # All the path's fields count, since another secret or swarm may read any of them.
-        name_by_value = {value: name for name, value in self._values.items() if value}
+        # A URL that has only changed its host still has its own password.
+        name_by_value = {v: name for name, text in self._values.items() for v in values_in(text)}
         return {
-            name: name_by_value.get(former[name])
+            name: name_by_value.get(former[name]) or name_by_value.get(credential_in(former[name]))
             for name in names.intersection(former)
             if former[name] != self._values.get(name)
         }
@@ -284,7 +298,7 @@ class FieldComparer:
 
     def _lasting_moves(self, version: SecretVersion) -> dict[str, str]:
         """Return the moves that were seen while a version could be read, and still hold."""
-        previous = self._action.earlier_content.versions[0]
+        previous = self._versions[0]
         moves = previous.fields.moved.get(version.id, {}) if previous.fields else {}
         is_kept = self._compare(previous, self._values.keys() & moves.values())
         lasting = {to for to in self._values if is_kept.get(to, True)}
@@ -338,7 +352,7 @@ class FieldComparer:
                 if not undated:
                     break
                 with suppress(VaultRefused):  # deleted since it was listed
-                    values = _comparable_values(self._read(identity) or {})
+                    values = comparable_values(self._read(identity) or {})
                     for name in [f for f in undated if values.get(f) == self._values[f]]:
                         known = dates.get(name, identity.created)
                         dates[name] = min(known, identity.created, key=parse_nanoseconds)
@@ -349,8 +363,12 @@ class FieldComparer:
         """Return whether each field has its value in ``version``; leave it out if unknown."""
         is_equal = self._compare_files(version, names)
         if names > is_equal.keys() and (fields := read_kv_fields(version, self._read)) is not None:
-            values = _comparable_values(fields)
+            values = comparable_values(fields)
             return {name: values.get(name) == self._values[name] for name in names} | is_equal
+        # People delete a wrong value. Its date must still show that a later write repeats it.
+        known, new = map(self._digests.known, (version.identity, self._action.identity))
+        if version.quarantined and known and new:
+            return {name: known.get(name) == new[name] for name in names & new.keys()} | is_equal
         return is_equal
 
     def _compare_files(self, version: SecretVersion, names: set[str]) -> dict[str, bool]:
@@ -381,8 +399,5 @@ class FieldComparer:
             return {*version.fields.dates, *version.fields.unread}
         names = field_names_in_vault(version, self._action.content, self._read)
         fields = read_kv_fields(version, self._read) if names else None
-        return set(self._with_safe_names({f: v for f, v in (fields or {}).items() if f in names}))
-
-
-def _comparable_values(fields: Mapping[str, object]) -> dict[str, str]:
-    return {name: text.rstrip("\r\n") for name, text in fields_as_strings(fields).items()}
+        own = {f: v for f, v in (fields or {}).items() if f in names or isinstance(v, dict | list)}
+        return set(self._with_safe_names(own))

@@ -15,9 +15,14 @@ from bridge.apply.version_reader import ReadVersion, field_names_in_vault, read_
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content
 from bridge.model.content.certificates import certificate_flaws, has_pem, public_keys_in
-from bridge.model.content.fields import fields_as_strings
+from bridge.model.content.fields import (
+    fields_as_strings,
+    leaves_of,
+    maps_and_lists_among,
+    parents_of,
+)
 from bridge.model.content.flaws import BROKEN_PEM, DamageSign, Flaw, flaw_warning, flaws_of
-from bridge.model.content.payload import Concealed, fields_used, render_files
+from bridge.model.content.payload import Concealed, fields_used, leaves_used, render_files
 from bridge.model.content.public_keys import NO_KEYS, KeysByFile, broken_halves, no_longer_loadable
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.secret_version import SecretVersion
@@ -100,8 +105,9 @@ def assess_damage(
         predecessors: As ``reference_versions_for_damage_check`` gives them; the last is in use.
     """
     flaws = list(flaws_of(version.fields, version.content, version.files))
-    held = _vanished_fields(version.fields, version.content, predecessors, read)
-    held += _new_field_flaws(flaws, version.fields, predecessors, read, has_same_bytes)
+    leaves = leaves_of(version.fields)
+    held = _vanished_fields(leaves, version.content, predecessors, read)
+    held += _new_field_flaws(flaws, leaves, predecessors, read, has_same_bytes)
     in_use = predecessors[-1] if predecessors else None
     damage = Damage()
     if has_pem(version.files):
@@ -231,7 +237,8 @@ def _new_field_flaws(
             if not (f.file in stored and has_same_bytes(stored[f.file], f.file))
         ]
         if remaining:
-            former = read_kv_fields(version, read)
+            in_vault = read_kv_fields(version, read)
+            former = None if in_vault is None else leaves_of(in_vault)
             remaining = [flaw for flaw in remaining if _is_new_flaw(flaw, fields, former, version)]
     return remaining
 
@@ -245,25 +252,42 @@ def _vanished_fields(
     """Return a flaw for each field that all ``predecessors`` gave their services, and that is gone.
 
     A field that the configuration no longer asks for does not count. Raises ``VaultError``.
+
+    Args:
+        fields: The new version's leaves.
     """
-    used = fields_used(content)
-    missing: list[set[str]] = []
-    for version in predecessors:
-        has_same_rules = version.shape in ("", content.shape)
-        names = set(version.fields.dates if version.fields else ())
-        if not version.fields and has_same_rules and (used is None or used - fields.keys()):
-            names = field_names_in_vault(version, content, read)
-        if used is not None and not (version.fields and has_same_rules):
-            names &= used
-        if (
-            used is None
-            and has_same_rules
-            and _has_lost_empty_field(version, fields, content, read)
-        ):
-            names.add("(one without a value)")  # its name may be a mistyped secret value (I6)
-        missing.append(names - fields.keys())
+    earlier = (_fields_given_by(version, fields, content, read) for version in predecessors)
+    missing = [_missing_leaves(names, fields) for names in earlier]
     gone = sorted(set.intersection(*missing)) if missing else []
     return [Flaw(sign=DamageSign.VANISHED, file="", field=name) for name in gone]
+
+
+def _fields_given_by(
+    version: SecretVersion, fields: Fields, content: Content, read: ReadVersion
+) -> set[str]:
+    """Return the leaves that an earlier version gave its services, and that are still asked for."""
+    used, has_same_rules = fields_used(content), version.shape in ("", content.shape)
+    names = set(version.fields.dates if version.fields else ())
+    lacks_leaves = not version.fields or maps_and_lists_among(names, fields)
+    if lacks_leaves and has_same_rules and (used is None or used - fields.keys()):
+        names = field_names_in_vault(version, content, read) or names
+    if lacks_leaves or not has_same_rules:
+        names = leaves_used(content, names)
+    if used is None and has_same_rules and _has_lost_empty_field(version, fields, content, read):
+        names.add("(one without a value)")  # its name may be a mistyped secret value (I6)
+    return names
+
+
+def _missing_leaves(names: set[str], leaves: Mapping[str, object]) -> set[str]:
+    """Return the names that a version lacks. A list is written whole, so it may get shorter."""
+    present = set(leaves).union(*map(parents_of, leaves))
+    missing = set()
+    for name in names - present:
+        first_absent = next(p for p in reversed([name, *parents_of(name)]) if p not in present)
+        parent, _, key = first_absent.rpartition(".")
+        if not (key.isdecimal() and f"{parent}.0" in present):
+            missing.add(name)
+    return missing
 
 
 def _has_lost_empty_field(
@@ -271,7 +295,7 @@ def _has_lost_empty_field(
 ) -> bool:
     """Return whether a field is gone for which a version's record has only a placeholder."""
     record = version.fields
-    if record is None or not record.unread:
+    if record is None or not record.unread or maps_and_lists_among(record.dates, fields):
         return False
     # The files have all fields, so only the placeholders count as unread.
     unrecorded = fields.keys() - record.dates.keys()
@@ -287,7 +311,7 @@ def _is_new_flaw(
 ) -> bool:
     """Return whether a sign of damage is new, compared with the earlier version ``predecessor``.
 
-    ``fields`` has the new version's KV fields. ``former`` has the earlier version's KV fields, or
+    ``fields`` has the new version's leaves. ``former`` has the earlier version's leaves, or
     is None if Vault cannot supply them. Call this only for a file that was not found to have the
     same bytes in both versions.
     """

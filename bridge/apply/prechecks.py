@@ -18,8 +18,8 @@ from bridge.apply.version_reader import ReadVersion, read_kv_fields
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import TrailingNewline
 from bridge.model.configuration.probe import Precheck, digest_of_prechecks
-from bridge.model.content.fields import fields_as_strings
-from bridge.model.content.payload import fields_used
+from bridge.model.content.fields import fields_as_strings, leaves_of
+from bridge.model.content.payload import leaves_used
 from bridge.model.cycle.actions import CreateSecret, DuePrechecks
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
@@ -169,8 +169,8 @@ def _differs_only_in_values(
         return content.field in passed  # the file is that field alone
     if worked.shape not in ("", content.shape):
         return False
-    had = set(worked.fields.dates if worked.fields else read_kv_fields(worked, read) or ())
-    return had.intersection(fields_used(content) or had) <= version.fields.keys()
+    had = worked.fields.dates if worked.fields else leaves_of(read_kv_fields(worked, read) or {})
+    return leaves_used(content, had) <= {*version.fields, *leaves_of(version.fields)}
 
 
 def _repeated_refusal(

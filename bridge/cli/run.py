@@ -15,6 +15,7 @@ from bridge.errors import ConfigError, Exit
 from bridge.model.reporting.events import Event
 from bridge.runtime import logs
 from bridge.runtime.processes import refuse_new_privileges
+lazy from bridge.apply.digests import ValueDigests
 lazy from bridge.cli.screen import Screen
 lazy from bridge.evidence.auditor import PendingEvidence
 lazy from bridge.health.endpoint import serving_queries
@@ -59,7 +60,8 @@ def run(options: Options) -> None:
     sinks = web.HttpSink(heartbeat, log), notifications.NotificationSink(log), status
     publishing = SinkDispatcher((*sinks, screen) if screen else sinks, log)
     sighup, pending_evidence = _SighupHandler(), PendingEvidence()
-    last_swarm_read, rechecks = LastSwarmRead(), PeriodicLoginChecks()  # both outlive a reload
+    last_swarm_read, rechecks = LastSwarmRead(), PeriodicLoginChecks()  # these outlive a reload
+    digests = ValueDigests()
     while True:
         publishing.configure(configuration)
         with (
@@ -72,6 +74,7 @@ def run(options: Options) -> None:
                     pending_evidence=pending_evidence,
                     last_swarm_read=last_swarm_read,
                     rechecks=rechecks,
+                    digests=digests,
                 )
             ) as loop,
             closing(loop),

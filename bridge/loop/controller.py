@@ -23,6 +23,7 @@ from math import inf
 
 lazy import tenacity
 
+from bridge.apply.digests import ValueDigests
 from bridge.config import Configuration
 from bridge.decide.commands.selection import SecretSelection
 from bridge.decide.next_cycle.cadence import (
@@ -101,6 +102,7 @@ class Loop:
         pending_evidence: Evidence for auditors that the previous loop could not write yet.
         last_swarm_read: The previous loop's latest read of the swarm.
         rechecks: Repeats the test logins of ``precheck``; taken over from the previous loop.
+        digests: Those of the values that earlier loops have read.
 
     Attributes:
         is_stopped: Whether ``stop`` was called, as opposed to ``interrupt``.
@@ -119,6 +121,7 @@ class Loop:
         pending_evidence: PendingEvidence | None = None,
         last_swarm_read: LastSwarmRead | None = None,
         rechecks: PeriodicLoginChecks | None = None,
+        digests: ValueDigests | None = None,
     ) -> None:
         add_instance_and_bridge_to_logs(configuration.desired.instance, this_host())
         log = logger()
@@ -130,7 +133,13 @@ class Loop:
         )
         self._cancellation = self._wiring.cancellation
         self._reconciler = Reconciler(
-            configuration, self._wiring, self._clock, log, pending_evidence, last_swarm_read
+            configuration,
+            self._wiring,
+            self._clock,
+            log,
+            pending_evidence,
+            last_swarm_read,
+            digests=digests,
         )
         self._outages = self._reconciler.outages
         self._lifecycle = LifecycleLog(log)
@@ -245,7 +254,7 @@ class Loop:
         lease_pause = self._wiring.lease.seconds_until_due
         if step is None:
             return lease_pause
-        if step.acted:
+        if step.acted or step.is_comparing:
             return 0.0
         return pause_after_cycle(
             step.plan,
@@ -408,6 +417,8 @@ class Loop:
         return step.plan, self._is_sync_finished(step, selection)
 
     def _is_sync_finished(self, step: CycleResult, selection: SecretSelection) -> bool:
+        if step.is_comparing:
+            return False
         return selection.is_finished(step.plan, self._clock(), leads=not step.leader)
 
     def _wait_for_unread_vault_paths(self, step: CycleResult, deadline: float | None) -> None:

@@ -2,10 +2,11 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from bridge.apply.actions import Applier
+from bridge.apply.digests import ValueDigests
 from bridge.config import Configuration
 from bridge.decide.context import Context
 from bridge.decide.credentials.outage import ids_retired_by
@@ -54,12 +55,14 @@ class CycleResult:
 
     Attributes:
         leader: Host of the leader if that is another bridge, so that nothing was applied.
+        is_comparing: Whether the comparison of values needs another cycle, or to be reported.
     """
 
     world: World
     plan: Plan
     outcomes: tuple[Outcome, ...]
     leader: str = ""
+    is_comparing: bool = field(default=False, kw_only=True)
 
     @property
     def acted(self) -> bool:
@@ -75,6 +78,7 @@ class Reconciler:
         log: A structlog logger.
         pending_evidence: Evidence for auditors that the previous reconciler could not write yet.
         last_swarm_read: The previous reconciler's latest read of the swarm.
+        digests: Those of the values that this process has read.
 
     Attributes:
         observer: Reads Vault and the swarm.
@@ -91,6 +95,8 @@ class Reconciler:
         log: Log,
         pending_evidence: PendingEvidence | None = None,
         last_swarm_read: LastSwarmRead | None = None,
+        *,
+        digests: ValueDigests | None = None,
     ) -> None:
         self._desired = configuration.desired
         self._wiring = wiring
@@ -133,6 +139,7 @@ class Reconciler:
             clock=clock.boot,
             writes=self._writes,
             rechecks=wiring.rechecks,
+            digests=digests,
         )
 
     @property
@@ -330,6 +337,7 @@ class Reconciler:
             due = replace(cycle, plan=plan).plan_without_postponed_actions
             self._applier.update_label_copies(world.swarm, self._must_not_act)
             self._applier.key_labeller.fill_in(cycle.resolved.desired, world, self._must_not_act)
+            self._applier.shared_values.update(cycle.resolved.desired, world, self._must_not_act)
             self._applier.field_names = FieldNames(cycle.resolved.desired, world.swarm)
             outcomes = self._applier.apply(due, self._must_not_act)
             self.observer.invalidate_cache_after_actions(outcomes)
@@ -337,7 +345,8 @@ class Reconciler:
         finally:
             self._update_memory(cycle, outcomes)
             self._auditor.finish_cycle()
-        return CycleResult(world, plan, outcomes)
+        is_comparing = self._applier.shared_values.needs_cycle
+        return CycleResult(world, plan, outcomes, is_comparing=is_comparing)
 
     def _copy_new_labels_at_once(self, outcomes: Iterable[Outcome]) -> None:
         """Update the copies of labels at once if a credential was issued or a version set aside.

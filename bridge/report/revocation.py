@@ -13,6 +13,7 @@ from bridge.model.swarm.view import group_by_key
 from bridge.model.text.names import abbreviated_list
 from bridge.model.versions.version_name import VersionName
 from bridge.report.vault_status.explanation import UNTESTED
+from bridge.report.vault_status.field_changes import shared_values_text, unread_versions_text
 
 
 def revocation_advice(condition: Condition, values: str) -> str:
@@ -31,6 +32,8 @@ def revocation_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     if needed:
         pronoun = "them" if needed[1:] else "it"
         yield f"Do not revoke {abbreviated_list(needed)} yet. Services may still need {pronoun}."
+    for condition in conditions:
+        yield from _lines_on_other_secrets(condition)
     freeing = [condition for condition in conditions if condition.freed]
     by_advice = group_by_key((revocation_advice(c, "these values"), c) for c in freeing)
     for advice, alike in by_advice.items():
@@ -40,6 +43,15 @@ def revocation_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     for condition in freeing:
         for guess in guesses_behind(condition):
             yield f"{condition.name}: {guess.text}. Read its log before you revoke anything."
+
+
+def _lines_on_other_secrets(condition: Condition) -> Iterator[str]:
+    outcome = current_outcome(condition)
+    changes = outcome.fields if outcome and outcome.is_finished else None
+    if changes and changes.moved:
+        yield f"{condition.name}: {shared_values_text(changes)}. Do not revoke it."
+    if changes and changes.unread:
+        yield f"{condition.name}: {unread_versions_text(changes)}."
 
 
 def _unused_values(condition: Condition) -> Iterator[str]:

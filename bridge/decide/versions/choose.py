@@ -10,7 +10,7 @@ that creates `db_v3`, or a *hold* that says why it cannot. Updating the services
    secret.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
@@ -24,6 +24,7 @@ from bridge.decide.versions.databases import database_values
 from bridge.decide.versions.prechecks import with_prechecks
 from bridge.decide.versions.prune import orphaned_file_removals
 from bridge.decide.versions.target import SecretTarget, find_target
+from bridge.decide.versions.use import used_identities_with
 from bridge.model.cycle.actions import Chain, CreateSecret, MintGeneration, NoteState
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory, PendingConfirmation
@@ -193,7 +194,24 @@ def _with_versions_to_compare(target: SecretTarget, context: Context) -> SecretT
         is_rotation_open=_is_last_rotation_unfinished(target, context),
         outgoing=outgoing,
     )
-    return replace(target, create=create)
+    return replace(target, create=_with_history(create, target, readable.values(), used_ids))
+
+
+def _with_history(
+    create: CreateSecret,
+    target: SecretTarget,
+    readable: Iterable[Identity],
+    used_ids: Container[str],
+) -> CreateSecret:
+    """Return the action with what shows whether the write brings an unused value back."""
+    last_good = next((version for version in target.versions if version.counts_as_working), None)
+    writes = [identity for identity in readable if identity != create.identity]
+    mirrored = (version.identity for version in target.versions if version.identity in writes)
+    return replace(
+        create,
+        in_use=tuple(v for v in target.all_versions if v.id in used_ids or v is last_good),
+        earlier_writes=(*writes[:MAX_EARLIER_READS], *mirrored),
+    )
 
 
 def _version_ids_used_and_not_yet_retired(target: SecretTarget) -> set[str]:
@@ -236,12 +254,32 @@ def _is_last_rotation_unfinished(target: SecretTarget, context: Context) -> bool
     newest, *older = target.all_versions
     if not newest.counts_as_working:
         return True
-    # Another secret of the path may be held on the former version, as after a `put` that dropped
-    # its field. The write that corrects this completes the rotation.
-    for former in versions_with_other_bytes(newest, older):
-        awaits_mark = not (former.leased or former.declared_unused_at)
-        is_same_path = former.identity.source == newest.identity.source
-        if awaits_mark and is_same_path and former.identity in context.swarm.identities_in_use:
+    swarm, source = context.swarm, newest.identity.source
+    others = versions_with_other_bytes(newest, older)
+    formers = [v for v in others if v.identity.source == source and not v.leased]
+    for former in formers:
+        if not former.declared_unused_at and former.identity in used_identities_with(former, swarm):
+            return True
+    return bool(formers) and _is_other_secret_behind_on_write(newest, swarm)
+
+
+def _is_other_secret_behind_on_write(newest: SecretVersion, swarm: SwarmView) -> bool:
+    """Return whether the write that rotated a secret has yet to reach another secret of its path.
+
+    That one may be held, as after a `put` that dropped its field. ``wait`` has then confirmed
+    nothing, so the write that corrects this completes the rotation.
+    """
+    first = newest.since.version if newest.since else newest.identity.version
+    last = (newest.since.through if newest.since else None) or first
+    path = newest.identity.source, newest.identity.path_created
+    for used, version in swarm.used_versions_by_path.get(path, ()):
+        if used.version >= first or version.secret == newest.secret:
+            continue
+        verdict = swarm.verdicts.get(version.secret)
+        later = swarm.versions_of(version.instance, version.secret)
+        writes = [verdict.identity.version] if verdict else []
+        writes += [v.since.version for v in later if v.since and v.since.rotated]
+        if any(first <= number <= last for number in writes):
             return True
     return False
 

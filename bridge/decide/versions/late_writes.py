@@ -6,11 +6,12 @@ of `db_v2`, and `db_v3` is created with its quarantine already set. No crash of 
 leave `db_v3` usable.
 
 A later write that changes only other fields of the path is covered too, even if the secret reads
-them: it repeats the values that the operator has rolled back from. A write that replaces any of
-those values counts as their correction.
+them: it repeats the values that the operator has rolled back from. A write that replaces one of
+those values corrects the write that brought it. The rollback ends once each write that it has
+undone is corrected.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.versions.rollback_targets import requested_rollback_target
@@ -76,13 +77,14 @@ def continued_rollback(
         return ContinuedRollback()
     newest, *older = versions
     others = versions_with_other_bytes(newest, older)
-    labels, dates = dict[str, str](), dict[str, str]()
+    labels: dict[str, str] = {}
+    writes: tuple[dict[str, str], ...] = ()
     if pending and pending.do == RequestCommand.ROLLBACK and not pending.refused:
         # This very cycle writes its quarantines.
         if (kept := requested_rollback_target(versions, pending)) in others:
             labels = quarantine_labels_for_rollback(pending)
-            dates = _fields_rolled_back(newest, kept, pending.at)
-        return ContinuedRollback(labels, dates)
+            writes = _writes_rolled_back(newest, kept, pending.at)
+        return ContinuedRollback(labels, writes)
     for service_id, mark in newest.quarantines.items():
         if mark.by != QuarantineCause.OPERATOR or is_quarantine_from_adoption(mark, versions):
             continue
@@ -90,20 +92,20 @@ def continued_rollback(
         kept = next((v for v in older if not v.is_quarantined_for(service_id)), None)
         if kept is None or kept in others:
             labels[quarantine_label_name(service_id)] = mark.write()
-            dates |= _fields_rolled_back(newest, kept, mark.at)
-    return ContinuedRollback(labels, dates)
+            writes += _writes_rolled_back(newest, kept, mark.at)
+    return ContinuedRollback(labels, writes)
 
 
-def _fields_rolled_back(
+def _writes_rolled_back(
     newest: SecretVersion, kept: SecretVersion | None, at: str
-) -> dict[str, str]:
-    """Return the dates of the values that a rollback to ``kept`` has left, by field.
+) -> tuple[dict[str, str], ...]:
+    """Return the dates of the values that a rollback to ``kept`` has left, by write and field.
 
     A value that was written after the rollback, at the time ``at``, is not among them. The oldest
     always is, since Vault's clock may be ahead.
     """
     if not (kept and newest.fields):
-        return {}
+        return ()
     new = {
         name: date
         for name, date in newest.fields.dates.items()
@@ -112,7 +114,16 @@ def _fields_rolled_back(
     }
     # ``at`` is rounded down to a second.
     last = max(parse_seconds(at) + 1, min(map(parse_seconds, new.values()), default=0.0))
-    return {name: date for name, date in new.items() if parse_seconds(date) <= last}
+    left = {name: date for name, date in new.items() if parse_seconds(date) <= last}
+    return _by_write(left, parse_nanoseconds(kept.identity.created))
+
+
+def _by_write(left: Mapping[str, str], after: int) -> tuple[dict[str, str], ...]:
+    """Group fields by date. An older value, such as a user name that returned, is in each group."""
+    times = {date for date in left.values() if parse_nanoseconds(date) > after}
+    returned = {name: date for name, date in left.items() if date not in times}
+    writes = [returned | {f: at for f in left if left[f] == at} for at in sorted(times)]
+    return tuple(filter(None, writes or [returned]))
 
 
 def quarantine_labels_for_rollback(rollback: OperatorRequest) -> dict[str, str]:

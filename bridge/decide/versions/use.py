@@ -10,17 +10,20 @@ Labels, ``status`` and the status in Vault all use these rules, so that they agr
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.configuration.desired import DesiredSecret, Format
+from bridge.model.content.fields import parents_of
 from bridge.model.stored.same_content import (
     FreedFields,
     replaced_fields,
     version_ids_with_same_value,
 )
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.stored.shared_values import stored_shared_values
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds
+from bridge.model.versions.source import Identity
 
 
 def freed_fields(
@@ -52,14 +55,67 @@ def freed_fields(
         needed.update([version.id for version in older if not version.quarantined][:1])
 
     replaced = ((v.id, _freed_fields_of(v, newest, swarm)) for v in older if v.id not in needed)
-    return {version_id: freed for version_id, freed in replaced if freed}
+    return {id_: _without_shared_values(freed, id_, newest) for id_, freed in replaced if freed}
+
+
+def _without_shared_values(
+    freed: FreedFields, former_id: str, newest: SecretVersion
+) -> FreedFields:
+    """Return the fields that no other secret is known, or suspected, to have the value of."""
+    shared = stored_shared_values(newest)
+    if shared is None:
+        return freed
+    kept = {holder.former_field for holder in shared.holders if holder.former_id == former_id}
+    fields = tuple(name for name in freed.fields if name not in kept)
+    if former_id in shared.uncompared or (kept and not fields):
+        return replace(freed, is_compared=False)
+    return replace(freed, fields=fields, kept=tuple(sorted(kept.union(freed.kept))))
+
+
+def used_versions_with(
+    version: SecretVersion, swarm: SwarmView, fields: Collection[str] = ()
+) -> Iterator[tuple[Identity, SecretVersion]]:
+    """Yield the versions in use of a version's path, unless they only read other fields.
+
+    A secret may stay on version 1 for ever, and keeps only its own fields in use. The label
+    ``shared`` says whether one of those has the same value, but only within an instance.
+
+    Args:
+        fields: The fields in question; by default all that ``version`` reads.
+    """
+    fields = fields or _fields_read_by(version)
+    path = version.identity.source, version.identity.path_created
+    for identity, other in swarm.used_versions_by_path.get(path, ()):
+        is_sibling = other.instance == version.instance and other.secret != version.secret
+        read = _fields_read_by(other) if is_sibling and not other.leased else ()
+        if not (fields and read) or _overlap(fields, read) or _overlap(read, fields):
+            yield identity, other
+
+
+def used_identities_with(
+    version: SecretVersion, swarm: SwarmView, fields: Collection[str] = ()
+) -> set[Identity]:
+    """Return the Vault versions of ``used_versions_with``."""
+    return {identity for identity, _ in used_versions_with(version, swarm, fields)}
+
+
+def _fields_read_by(version: SecretVersion) -> Collection[str]:
+    """Return the fields that a version's files are made from; none if they are unknown."""
+    if version.fields:
+        return version.fields.dates
+    kind, _, field = version.shape.partition(":")
+    return [field] if kind == Format.RAW and ":" not in field else ()
+
+
+def _overlap(names: Collection[str], wholes: Collection[str]) -> bool:
+    return any(part in wholes for name in names for part in (name, *parents_of(name)))
 
 
 def _freed_fields_of(
     version: SecretVersion, newest: SecretVersion, swarm: SwarmView
 ) -> FreedFields | None:
     replaced = replaced_fields(version, newest)
-    if replaced is None or _is_version_in_use(version, newest, swarm):
+    if replaced is None or _is_version_in_use(version, newest, replaced.fields, swarm):
         return None
     if not replaced.fields:
         return replaced  # no record has their names
@@ -87,8 +143,7 @@ def _fields_known_to_be_gone(
     """Return the fields whose value is neither in the newest version, nor in any other in use."""
     gone = set(newest.fields.gone.get(version.id, ()) if newest.fields else ())
     records = {v.identity: v.fields for v in swarm.versions_of(newest.instance, newest.secret)}
-    path = version.identity.source, version.identity.path_created
-    for used in swarm.used_identities_by_path.get(path, ()):
+    for used, other in used_versions_with(version, swarm, tuple(gone)):
         if used.order >= newest.identity.order:
             continue
         record = records.get(used)
@@ -96,20 +151,20 @@ def _fields_known_to_be_gone(
             gone.intersection_update(record.gone.get(version.id, ()))
             continue
         # The two were never compared, so any field that is read from it may have the same value.
-        for other in swarm.versions:
-            if other.identity == used and other.id in swarm.used_secret_ids:
-                gone.difference_update(other.fields.dates if other.fields else tuple(gone))
+        if other.identity == used and other.id in swarm.used_secret_ids:
+            gone.difference_update(other.fields.dates if other.fields else tuple(gone))
     return gone
 
 
-def _is_version_in_use(version: SecretVersion, newest: SecretVersion, swarm: SwarmView) -> bool:
+def _is_version_in_use(
+    version: SecretVersion, newest: SecretVersion, fields: Collection[str], swarm: SwarmView
+) -> bool:
     # This includes tasks on a node that is down, rollback targets, and other secrets of the path.
-    if version.identity in swarm.identities_in_use:
+    used = used_identities_with(version, swarm, fields)
+    if version.identity in used:
         return True
     # Another secret of the path may still be on an earlier version that had the same bytes.
-    if version.since and _is_any_used_between(
-        version, version.since.created, version.identity.created, swarm
-    ):
+    if version.since and _is_any_between(used, version.since.created, version.identity.created):
         return True
     if not swarm.standing_in_files:
         return False  # no skipped service keeps any file
@@ -129,24 +184,25 @@ def _is_value_in_use(
     """
     if version.fields is None:
         return False
-    date = version.fields.dates[name]
     own = swarm.versions_of(newest.instance, newest.secret)
-    dates = {v.identity: v.fields.dates.get(name) for v in (version, *own) if v.fields}
-    holders = [identity for identity in dates if dates[identity] == date]
-    if not swarm.identities_in_use.isdisjoint(holders):
+    records = ((v.identity, v.fields.with_leaves([name])) for v in (*own, version) if v.fields)
+    dates = {identity: record.dates.get(name) for identity, record in records}
+    date = dates[version.identity] or version.identity.created
+    holders = [identity for identity in dates if dates[identity] == dates[version.identity]]
+    used = used_identities_with(version, swarm, [name])
+    if not used.isdisjoint(holders):
         return True
     last = max((holder.created for holder in holders), key=parse_nanoseconds)
     later = (d for d in dates.values() if d and parse_nanoseconds(d) > parse_nanoseconds(last))
     replaced_at = min(later, key=parse_nanoseconds, default=last)
-    return _is_any_used_between(version, date, replaced_at, swarm)
+    return _is_any_between(used, date, replaced_at)
 
 
-def _is_any_used_between(version: SecretVersion, start: str, end: str, swarm: SwarmView) -> bool:
-    """Return whether a version of this path is in use that Vault wrote between two times."""
-    path = version.identity.source, version.identity.path_created
+def _is_any_between(identities: Collection[Identity], start: str, end: str) -> bool:
+    """Return whether Vault wrote one of these versions between two times."""
     return any(
-        parse_nanoseconds(start) <= parse_nanoseconds(used.created) < parse_nanoseconds(end)
-        for used in swarm.used_identities_by_path.get(path, ())
+        parse_nanoseconds(start) <= parse_nanoseconds(each.created) < parse_nanoseconds(end)
+        for each in identities
     )
 
 

@@ -3,7 +3,8 @@
 import json
 import re
 from base64 import b64decode, b64encode
-from collections.abc import Mapping
+from collections import deque
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from bridge.errors import ContentRefused
@@ -53,9 +54,46 @@ def without_removed_fields(fields: Mapping[str, Any], content: Content) -> Mappi
     return {name: value for name, value in fields.items() if value is not None}
 
 
+def leaves_of(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields with nested JSON taken apart, under names like `db.password` or `keys.0`.
+
+    `vault kv patch PATH db.password=...` adds a field beside the leaf of that name. That field
+    gets its name in quotes.
+    """
+    leaves: dict[str, Any] = {}
+    pending = deque(fields.items())
+    while pending:
+        name, value = pending.popleft()
+        if isinstance(value, dict | list) and value:
+            parts = value.items() if isinstance(value, dict) else enumerate(value)
+            pending.extend((f"{name}.{key}", part) for key, part in parts)
+            continue
+        if name in leaves:
+            leaves[f'"{name}"'] = leaves[name]
+        leaves[name] = value
+    return leaves
+
+
+def parents_of(name: str) -> list[str]:
+    """Return the names of the maps and lists that a leaf may lie in, the innermost first."""
+    return [name[:end] for end in reversed(range(len(name))) if name[end] == "."]
+
+
+def maps_and_lists_among(names: Iterable[str], leaves: Iterable[str]) -> set[str]:
+    """Return the names that stand for nested JSON, and not for one of ``leaves``."""
+    known = set(leaves)
+    return {parent for leaf in known for parent in parents_of(leaf)}.intersection(names) - known
+
+
 def fields_as_strings(fields: Mapping[str, Any]) -> dict[str, str]:
     """Return the fields as strings: null becomes empty, and other non-strings become JSON."""
     return {name: _as_text(value) for name, value in fields.items()}
+
+
+def comparable_values(fields: Mapping[str, Any]) -> dict[str, str]:
+    """Return each leaf as text. A trailing newline does not make it another value."""
+    texts = fields_as_strings(leaves_of(fields))
+    return {name: text.rstrip("\r\n") for name, text in texts.items()}
 
 
 def _as_text(value: object) -> str:

@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from enum import Enum
 
 from bridge.model.configuration.desired import Content, Format
-from bridge.model.content.payload import Concealed, fields_used
+from bridge.model.content.fields import leaves_of
+from bridge.model.content.payload import Concealed, leaves_used
 
 _MAX_FLAWS_LISTED = 5
 _LONGEST_NAME = 80
@@ -27,6 +28,7 @@ class DamageSign(Enum):
     BLANK = "is only white space, as from an unset variable"
     EMPTY = "has become empty, as from an unset variable"
     VANISHED = "is gone, as after a `put` of only some fields"
+    RETURNED = "has an unused value again, as after a write from an old copy of the path"
     UNREADABLE = "has a PEM block that is cut off or cannot be read"
     JOINED = "has a PEM block that begins on the last line of another (put a newline between them)"
     SHARED_LINE = "has spaces or other text before a PEM block, or text after it, on the same line"
@@ -85,10 +87,10 @@ def flaws_of(
     fields: Mapping[str, object], content: Content, files: Mapping[str, Concealed]
 ) -> Iterator[Flaw]:
     """Yield the signs of damage in a version's rendered files, and in the fields that they use."""
-    signs = {name: sign for name in sorted(fields) if (sign := _damage_sign_in(fields[name]))}
+    leaves = leaves_of(fields)
+    signs = {name: sign for name in leaves if (sign := _damage_sign_in(leaves[name]))}
     for file, file_content in content.by_file.items():
-        used = fields_used(file_content) if signs else None
-        names = [name for name in signs if used is None or name in used]
+        names = sorted(leaves_used(file_content, signs)) if signs else []
         is_raw = file_content.format == Format.RAW
         for name in names:
             yield Flaw(sign=signs[name], file=file, field=name, is_raw=is_raw)

@@ -2,14 +2,23 @@
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, NoReturn
 
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import ANY_FIELD, Content, Decode, Format, TrailingNewline
-from bridge.model.content.fields import fields_as_strings, from_base64, string_field_value
+from bridge.model.content.fields import (
+    fields_as_strings,
+    from_base64,
+    parents_of,
+    string_field_value,
+)
 from bridge.model.reasons import Reason
-lazy from bridge.model.content.template import fields_read_by_template, render_template
+lazy from bridge.model.content.template import (
+    fields_read_by_template,
+    parts_read_by_template,
+    render_template,
+)
 
 MAX_BYTES = 511_999
 """The engine's limit for a secret: ``larger than 0 and less than 512000 bytes``."""
@@ -88,6 +97,19 @@ def fields_used(content: Content) -> frozenset[str] | None:
         else:
             return None
     return frozenset(used)
+
+
+def leaves_used(content: Content, leaves: Iterable[str]) -> set[str]:
+    """Return those of a version's fields and leaves of nested JSON that its files may use."""
+    used = fields_used(content)
+    if used is None:
+        return set(leaves)
+    templates = filter(None, (file.template for file in content.by_file.values()))
+    named = (part for template in templates for part in parts_read_by_template(template))
+    parts = {part for part in named if not used.isdisjoint((part, *parents_of(part)))}
+    # A template may go on into a text, as with `url.split("/")`.
+    whole = used.union(parts, *map(parents_of, parts))
+    return {leaf for leaf in leaves if leaf in whole or not parts.isdisjoint(parents_of(leaf))}
 
 
 def render(fields: Mapping[str, Any], content: Content) -> Concealed:

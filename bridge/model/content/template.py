@@ -186,6 +186,35 @@ def fields_read_by_template(template: str) -> frozenset[str] | None:
     )
 
 
+@lru_cache(maxsize=1024)
+def parts_read_by_template(template: str) -> frozenset[str]:
+    """Return the parts of nested JSON that a valid template names, such as `db.password`."""
+    return frozenset(_parts_read_in(_jinja_environment().parse(template)))
+
+
+def _parts_read_in(node: jinja2.nodes.Node) -> Iterator[str]:
+    if (part := _dotted_name(node)) is not None:
+        yield part.removeprefix(f"{FIELDS_VARIABLE}.")
+    else:
+        for child in node.iter_child_nodes():
+            yield from _parts_read_in(child)
+
+
+def _dotted_name(node: jinja2.nodes.Node) -> str | None:
+    """Return "db.password" for ``db.password`` or ``db["password"]``; None for other syntax."""
+    match node:
+        case jinja2.nodes.Name(name=name):
+            return name
+        case jinja2.nodes.Getattr(node=parent, attr=key) if not hasattr(dict, key):
+            pass
+        case jinja2.nodes.Getitem(node=parent, arg=jinja2.nodes.Const(value=key)):
+            pass
+        case _:
+            return None
+    start = _dotted_name(parent)
+    return None if start is None else f"{start}.{key}"
+
+
 @lru_cache(maxsize=64)
 def template_error(template: str) -> str:
     """Validate a template; return the error message, or an empty string if it is valid.

@@ -62,11 +62,11 @@ class ContinuedRollback:
 
     Attributes:
         labels: The quarantines for a next version that repeats what was rolled back.
-        dates: The fields that the rollback has changed, each with the date of the value it left.
+        writes: For each write that the rollback has undone, its fields with their values' dates.
     """
 
     labels: Mapping[str, str] = field(default_factory=dict)
-    dates: Mapping[str, str] = field(default_factory=dict)
+    writes: tuple[Mapping[str, str], ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -112,6 +112,8 @@ class CreateSecret:
         is_rotation_open: Whether the rotation to ``preceding`` is known to be unfinished, so that
             ``wait --until unused`` cannot have succeeded for it.
         outgoing: The versions that services leave in this rotation, newest first.
+        in_use: The versions whose values services have, or may be rolled back to.
+        earlier_writes: The path's latest versions before this one, and those that are mirrored.
     """
 
     secret: str
@@ -133,6 +135,8 @@ class CreateSecret:
     predecessors: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
     is_rotation_open: bool = field(default=False, repr=False, compare=False)
     outgoing: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
+    in_use: tuple[SecretVersion, ...] = field(default=(), repr=False, compare=False)
+    earlier_writes: tuple[Identity, ...] = field(default=(), repr=False, compare=False)
     prechecks: DuePrechecks | None = field(default=None, repr=False)
 
     @property
@@ -141,22 +145,20 @@ class CreateSecret:
         return f"create secret {self.docker_name} from version {self.identity.version} in Vault"
 
     def repeats_rolled_back_values(self, same_id: str | None, dates: Mapping[str, str]) -> bool:
-        """Return whether the new version has all that an operator has rolled back from.
+        """Return whether the new version has all of some write that an operator has rolled back.
 
         Args:
             same_id: Id of the newest earlier version with its bytes.
             dates: The dates of its fields. They count only under the same rules for the content,
                 since new rules may be the correction.
         """
-        left, preceding = self.continued_rollback.dates, self.preceding
-        return preceding is not None and (
-            same_id == preceding.id
-            or (
-                preceding.shape == self.content.shape
-                and bool(left)
-                and left.items() <= dates.items()
-            )
+        preceding = self.preceding
+        if preceding is None:
+            return False
+        is_repeated = preceding.shape == self.content.shape and any(
+            write.items() <= dates.items() for write in self.continued_rollback.writes
         )
+        return is_repeated or same_id == preceding.id
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -19,6 +19,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 
 from bridge.model.configuration.desired import may_be_a_credential
+from bridge.model.content.fields import maps_and_lists_among, parents_of
 from bridge.model.stored.replaced import ReplacedVersion
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import none_if_damaged
@@ -110,7 +111,8 @@ class ContentDates:
 class FieldRecord:
     """The fields of a KV version, as the bridge found them when it mirrored the version.
 
-    A trailing newline is no change. The attributes' names are the label's keys.
+    Each leaf of nested JSON is a field: see ``leaves_of``. A trailing newline is no change. The
+    attributes' names are the label's keys.
 
     Attributes:
         dates: For each field that the secret reads, when Vault first had its value; RFC 3339.
@@ -143,6 +145,21 @@ class FieldRecord:
     def unchanged(self) -> tuple[str, ...]:
         """The fields that the secret reads, and that were neither replaced nor added."""
         return tuple(sorted(self.dates.keys() - self.replaced.keys() - set(self.added)))
+
+    def with_leaves(self, leaves: Collection[str]) -> FieldRecord:
+        """Return the record with leaves in place of nested JSON, which 0.11.0 recorded whole."""
+        nested = maps_and_lists_among((*self.dates, *self.unread), leaves)
+        if not nested:
+            return self
+        dates = {name: date for name, date in self.dates.items() if name not in nested}
+        unread = [name for name in self.unread if name not in nested]
+        for leaf in leaves:
+            parent = next(filter(nested.__contains__, parents_of(leaf)), "")
+            if parent in self.dates:
+                dates[leaf] = self.dates[parent]
+            elif parent:
+                unread.append(leaf)
+        return replace(self, dates=dates, unread=tuple(unread))
 
     def has_compared(self, version_id: str) -> bool:
         """Return whether it knows what became of some replaced value of an earlier version."""

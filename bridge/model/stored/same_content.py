@@ -80,6 +80,8 @@ def _fields_and_those_freed(
 ) -> tuple[set[str], set[str]]:
     """Return the fields of ``former``, and those whose value is gone; none if no record tells."""
     old, new = former.fields, newest.fields
+    if old and new:
+        old = old.with_leaves(new.dates)
     if new and old and not old.dates.keys().isdisjoint(new.dates):
         # A field that the configuration no longer reads is still in Vault, and may be in use.
         comparable = old.dates.keys() - new.unread

@@ -648,14 +648,7 @@ class SwarmView:
 
         Several secrets may share a path, and each then has its own Docker secret for a version.
         """
-        ids = self.used_secret_ids | self.rollback_target_ids
-        identities = {self._vault_version_kept_in_use(v) for v in self.versions if v.id in ids}
-        for newest, *older in self._versions_by_name.values():
-            if newest.quarantines:  # quarantined, so services are about to roll back
-                identities.update(
-                    [version.identity for version in older if not version.quarantines][:1]
-                )
-        return frozenset(identities)
+        return frozenset(each for used in self.used_versions_by_path.values() for each, _ in used)
 
     def _vault_version_kept_in_use(self, version: SecretVersion) -> Identity:
         """Return the Vault version that counts as in use while this Docker secret is in use.
@@ -674,16 +667,20 @@ class SwarmView:
         return version.identity
 
     @cached_property
-    def used_identities_by_path(self) -> Mapping[tuple[Source, str], tuple[Identity, ...]]:
-        """The Vault versions in use, by source and by the path's creation time.
+    def used_versions_by_path(
+        self,
+    ) -> Mapping[tuple[Source, str], tuple[tuple[Identity, SecretVersion], ...]]:
+        """Each of ``identities_in_use`` with a version that uses it, by source and creation time.
 
         A path that is deleted and created again reuses its numbers, and such versions must never be
         confused (I12).
         """
-        return group_by_key(
-            ((identity.source, identity.path_created), identity)
-            for identity in self.identities_in_use
-        )
+        ids = self.used_secret_ids | self.rollback_target_ids
+        used = [(self._vault_version_kept_in_use(v), v) for v in self.versions if v.id in ids]
+        for newest, *older in self._versions_by_name.values():
+            if newest.quarantines:  # quarantined, so services are about to roll back
+                used += [(v.identity, v) for v in older if not v.quarantines][:1]
+        return group_by_key(((each.source, each.path_created), (each, v)) for each, v in used)
 
     @cached_property
     def unconfirmed_identities(self) -> frozenset[Identity]:

@@ -5,7 +5,7 @@ give each new field a default, and never rename one: its name is the stored key.
 """
 
 from dataclasses import dataclass
-from typing import Literal
+from typing import Any, Literal
 
 RolloutState = Literal["idle", "in progress", "held"]
 OutcomeState = Literal[
@@ -53,6 +53,27 @@ class FreedValue:
     fields: tuple[str, ...] = ()
 
 
+@dataclass(frozen=True, slots=True, order=True)
+class OtherPlace:
+    """The field ``holder``, which still has the former value of ``field``.
+
+    Attributes:
+        path: The holder's ``MOUNT/PATH``; empty if that is the path of ``field``.
+    """
+
+    field: str
+    holder: str
+    path: str = ""
+
+    @property
+    def text(self) -> str:
+        """The words after "is still in"."""
+        if self.path:
+            return f"{self.holder} of {self.path}"
+        # A URL that has a new host may keep its password.
+        return "the new value" if self.holder == self.field else f"another field ({self.holder})"
+
+
 @dataclass(frozen=True, kw_only=True, slots=True)
 class FieldChanges:
     """The names of the fields that a write to a KV path has changed. All are empty if unknown.
@@ -63,6 +84,9 @@ class FieldChanges:
         not_compared: Those in ``replaced`` whose former value could not be read.
         maybe_added: Those in ``not_compared`` that the former version may have lacked.
         moved: The fields that got a new value, but whose former value is in another field.
+        places: Those other fields, of this path or of another.
+        unread: The versions in Vault that were missing when the former values of ``replaced`` were
+            compared with those of other secrets.
     """
 
     replaced: tuple[str, ...] = ()
@@ -72,9 +96,11 @@ class FieldChanges:
     not_compared: tuple[str, ...] = ()
     maybe_added: tuple[str, ...] = ()
     moved: tuple[str, ...] = ()
+    places: tuple[OtherPlace, ...] = ()
+    unread: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, **names: set[str]) -> FieldChanges:
+    def of(cls, **names: set[Any]) -> FieldChanges:
         """Return the changes with these sets of names, each in alphabetical order."""
         return cls(**{group: tuple(sorted(names[group])) for group in names})
 

@@ -5,13 +5,13 @@ write, so ``wait`` joins their outcomes into one answer.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import astuple
 
 from bridge import encode
+from bridge.model.content.fields import maps_and_lists_among, parents_of
+from bridge.model.text.names import abbreviated_list
 from bridge.model.versions.outcome import FieldChanges, VersionOutcome
 
 _NOT_COMPARED = "not compared with the former version, which the bridge could not read"
-_MOVED = "former value is still in another field"
 
 
 def changes_of_write(
@@ -23,6 +23,7 @@ def changes_of_write(
         only: The fields that the user asks about; empty for all.
     """
     each = [outcome.fields for outcome in outcomes if outcome.fields]
+    only = _with_changed_leaves(only, each)
 
     def in_any(group: Callable[[FieldChanges], Iterable[str]]) -> set[str]:
         return {name for changes in each for name in group(changes) if name in only or not only}
@@ -42,7 +43,17 @@ def changes_of_write(
         not_compared=not_compared,
         maybe_added=in_any(lambda changes: changes.maybe_added) & not_compared,
         moved=moved,
+        places={place for changes in each for place in changes.places if place.field in moved},
+        unread={name for c in each if replaced.intersection(c.replaced) for name in c.unread},
     )
+
+
+def _with_changed_leaves(names: Collection[str], each: Sequence[FieldChanges]) -> set[str]:
+    """Return the fields that a user names; nested JSON stands for its new and changed leaves."""
+    changed = {leaf for c in each for leaf in (*c.replaced, *c.moved, *c.added)}
+    nested = maps_and_lists_among(names, changed.union(*(c.unchanged for c in each)))
+    leaves = {leaf for leaf in changed if not nested.isdisjoint(parents_of(leaf))}
+    return leaves.union(set(names) - maps_and_lists_among(nested, leaves))
 
 
 def steps_if_no_rotation(
@@ -55,10 +66,12 @@ def steps_if_no_rotation(
         required: The fields that the write must have replaced. If there are none, it must have
             replaced some value and added no field.
     """
+    required = _with_changed_leaves(required, [changes])
     if moved := [name for name in changes.moved if name in required or not required]:
+        places = _places(moved, changes)
         return [
-            f"revoke no value of {join_with_and(moved)}, which the path still has in another field",
-            "once no service needs that value, replace it in that field too, and wait again",
+            f"revoke no value of {join_with_and(moved)}, which is still in {places}",
+            "once no service needs that value, replace it there too, and wait again",
             *([] if required else _steps_to_ask_by_field(changes, "for the other fields")),
         ]
     if missing := sorted(set(required).difference(changes.replaced)):
@@ -104,7 +117,8 @@ def _steps_to_ask_by_field(changes: FieldChanges, condition: str) -> list[str]:
 
 def _steps_to_replace_a_value(changes: FieldChanges) -> list[str]:
     read = " or ".join(f"`{name}`" for name in (*changes.replaced, *changes.unchanged))
-    return [f"to replace a value, patch the field {read}, and wait again"] if read else []
+    how = " (for a leaf of nested JSON, write JSON)" if "." in read else ""
+    return [f"to replace a value, patch the field {read}{how}, and wait again"] if read else []
 
 
 def sentences_on_fields(changes: FieldChanges, revocation: str = "") -> list[str]:
@@ -113,8 +127,8 @@ def sentences_on_fields(changes: FieldChanges, revocation: str = "") -> list[str
     Args:
         revocation: The sentence on the former values, which follows those on the replaced fields.
     """
-    replaced, added, removed, unchanged, not_compared, _, moved = astuple(changes)
-    compared = [name for name in replaced if name not in not_compared]
+    not_compared = changes.not_compared
+    compared = [name for name in changes.replaced if name not in not_compared]
     sentences = (
         _sentence(compared, "was replaced", "were replaced"),
         _sentence(
@@ -123,12 +137,36 @@ def sentences_on_fields(changes: FieldChanges, revocation: str = "") -> list[str
             f"were {_NOT_COMPARED}, and only count as replaced",
         ),
         revocation,
-        _sentence(moved, f"has changed, but its {_MOVED}", f"have changed, but each {_MOVED}"),
-        _sentence(added, "was added", "were added"),
-        _sentence(removed, "was removed", "were removed"),
-        _sentence(unchanged, "is unchanged", "are unchanged"),
+        f"But {unread_versions_text(changes)}." if revocation and changes.unread else "",
+        *(
+            f"{encode.line(name)} has changed, but its former value is still in"
+            f" {_places([name], changes)}."
+            for name in changes.moved
+        ),
+        _sentence(changes.added, "was added", "were added"),
+        _sentence(changes.removed, "was removed", "were removed"),
+        _sentence(changes.unchanged, "is unchanged", "are unchanged"),
     )
     return list(filter(None, sentences))
+
+
+def _places(names: Collection[str], changes: FieldChanges) -> str:
+    texts = sorted({place.text for place in changes.places if place.field in names})
+    return join_with_and(texts) if texts else "another field"
+
+
+def shared_values_text(changes: FieldChanges) -> str:
+    """Return the clause that says where the former values of the moved fields are."""
+    names = changes.moved
+    return f"the former value of {abbreviated_list(names)} is still in {_places(names, changes)}"
+
+
+def unread_versions_text(changes: FieldChanges) -> str:
+    """Return the clause that the former values may be in use through another secret."""
+    return (
+        f"the bridge could not read {abbreviated_list(changes.unread)}, so first see yourself that"
+        " no other secret has the former value"
+    )
 
 
 def _sentence(names: Sequence[str], singular: str, plural: str) -> str:

@@ -13,6 +13,7 @@ from bridge.model.text.times import timestamp_or_none
 from bridge.model.versions.outcome import FieldChanges, VersionOutcome
 from bridge.report.next_step import unconfirmed_users_warning
 from bridge.report.vault_status.documents import Certificate
+from bridge.report.vault_status.field_changes import shared_values_text, unread_versions_text
 
 _ALTHOUGH_IN_USE = {
     Reason.UP_TO_DATE: "its rotation is not finished",
@@ -153,11 +154,13 @@ def _former_value_text(outcome: VersionOutcome) -> str:
     if state not in ("done", "unchanged"):
         return "; the former value is still needed"
     if changes.moved:
-        return f"; the former value of {abbreviated_list(changes.moved)} is still in another field"
+        return f"; {shared_values_text(changes)}"
     if state == "unchanged":
         return "; it did not change the value that tasks had"
     if changes.not_compared:
         return "; the former version is unused, but its values were not compared"
+    if changes.unread:
+        return f"; the former version is unused, but {unread_versions_text(changes)}"
     if changes.unchanged:
         names = abbreviated_list(changes.replaced + changes.removed)
         return f"; only the former value of {names} is unused"

@@ -15,9 +15,10 @@ from bridge.model.stored.content_dates import FieldRecord
 from bridge.model.stored.replaced import ReplacedVersion
 from bridge.model.stored.same_content import version_ids_with_same_value
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.stored.shared_values import NOTHING_SHARED, stored_shared_values
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds
-from bridge.model.versions.outcome import FreedValue
+from bridge.model.versions.outcome import FreedValue, OtherPlace
 from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import display_name_of_version
 
@@ -42,6 +43,8 @@ class FormerValues:
             its number does not stand for it in Vault.
         freed: The values that the rotation frees once they are unused; empty if they are not known.
             A value has no fields if no record has their names.
+        places: The fields of other secrets that keep one of those values in use.
+        unread: The versions that the bridge could not read, to compare those values with others.
     """
 
     of_write: FormerState = "in use"
@@ -49,6 +52,8 @@ class FormerValues:
     needed: Sequence[SecretVersion] = ()
     number: int | None = None
     freed: tuple[FreedValue, ...] = ()
+    places: tuple[OtherPlace, ...] = ()
+    unread: tuple[str, ...] = ()
 
 
 def former_values(
@@ -67,26 +72,33 @@ def former_values(
         has_hand_made: Whether a hand-made Docker secret may hold a former value.
     """
     swarm = context.swarm
-    # `resync` mirrors a Vault version again, into another Docker secret.
-    copies = [version for version in versions if version.identity == complete.identity]
-    same = set[str]().union(*(version_ids_with_same_value(copy, versions) for copy in copies))
+    same = _ids_with_same_value(complete, versions)
     others = [version for version in versions if version.id not in same]
     has_users = _has_users(complete, versions, swarm)
     needed = list(_needed_versions(complete, others, context, has_users=has_users))
     if may_task_have_adopted_value(versions, swarm):
         return FormerValues(needed=needed)
 
-    state: FormerState = "in use" if needed or has_hand_made else "unused"
-    earlier = [version for version in versions if version not in copies]
+    replaced = _replaced_versions(complete, versions, same) or others
+    shared = (stored_shared_values(complete) or NOTHING_SHARED).about(each.id for each in replaced)
+    state: FormerState = "in use" if needed or has_hand_made or shared.is_open else "unused"
+    earlier = [version for version in versions if version.identity != complete.identity]
     of_write = _state_for_write(complete, earlier, same, state, has_users=has_users)
-    good = [version for version in others if version.counts_as_working]
     return FormerValues(
         of_write="in use" if has_hand_made else of_write,
         of_rotation=state if _has_content_rotated(complete, earlier, same) else "unchanged",
         needed=needed,
-        number=_replaced_number(complete, good, outside_vault),
+        number=_replaced_number(complete, others, outside_vault),
         freed=tuple(dict.fromkeys(_freed_values(complete, versions, same, outside_vault, swarm))),
+        places=shared.lasting_places(complete.identity.source.full_path),
+        unread=tuple(filter(None, shared.uncompared.values())),
     )
+
+
+def _ids_with_same_value(complete: SecretVersion, versions: Sequence[SecretVersion]) -> set[str]:
+    # `resync` mirrors a Vault version again, into another Docker secret.
+    copies = [version for version in versions if version.identity == complete.identity]
+    return set[str]().union(*(version_ids_with_same_value(copy, versions) for copy in copies))
 
 
 def _has_users(
@@ -168,8 +180,9 @@ def _repeats_previous_value(
 
 
 def _replaced_number(
-    complete: SecretVersion, good: Sequence[SecretVersion], outside_vault: Collection[str]
+    complete: SecretVersion, others: Sequence[SecretVersion], outside_vault: Collection[str]
 ) -> int | None:
+    good = [version for version in others if version.counts_as_working]
     if not good and complete.replaces:
         return complete.replaces[0].number or None  # it was pruned before the versions in between
     if not good or good[0].id in outside_vault:

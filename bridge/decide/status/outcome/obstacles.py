@@ -12,12 +12,14 @@ from bridge.decide.versions.use import (
     repeatedly_failing_tasks,
     services_with_untried_files,
     tasks_that_may_hide_crashes_on,
+    used_versions_with,
 )
 from bridge.model.advice.step import Shell, Step
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.conditions import Condition, Obstacle
 from bridge.model.reasons import Owner, Reason, State
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.stored.shared_values import stored_shared_values
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, Service, Task
 from bridge.model.swarm.service_kinds import (
     steps_to_declare_kind,
@@ -56,6 +58,18 @@ def obstacles_of(
         yield from filter(None, [condition.delivery.crash_loop])
     if current and needed:
         yield from _former_version_obstacles(current, needed, context)
+    if current and condition.state == State.SYNCED:
+        yield from _obstacles_from_shared_values(current)
+
+
+def _obstacles_from_shared_values(newest: SecretVersion) -> Iterator[Obstacle]:
+    shared = stored_shared_values(newest)
+    if shared and shared.is_pending:
+        yield Obstacle("the former value has yet to be compared with the other secrets in Vault")
+    leaving = (holder for holder in (shared.holders if shared else ()) if holder.is_leaving)
+    if places := sorted({f"{holder.field} of {holder.path}" for holder in leaving}):
+        names = abbreviated_list(places)
+        yield Obstacle(f"the former value is in use as {names}, until that is rolled out too")
 
 
 def _service_obstacles(condition: Condition) -> Iterator[Obstacle]:
@@ -178,10 +192,12 @@ def _obstacles_from_other_secrets(
 ) -> Iterator[Obstacle]:
     """Yield obstacles for other secrets of the same Vault path that still use a former value."""
     swarm, used = context.swarm, context.swarm.used_secret_ids
-    shared = swarm.identities_in_use & {v.identity for v in former if v.id not in used}
-    if not shared:
-        return
-    users = [v for v in swarm.versions if v.identity in shared and v.id in used]
+    users = [
+        other
+        for version in former
+        for identity, other in used_versions_with(version, swarm)
+        if identity == version.identity and version.id not in used and other.id in used
+    ]
     # Another instance has a configuration of its own.
     removed = context.unconfigured_versions
     behind = {v.secret for v in users if v.secret not in removed or v.instance != complete.instance}

@@ -14,6 +14,7 @@ from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.outcome import (
     FieldChanges,
     FreedValue,
+    OtherPlace,
     OutcomeState,
     RolloutState,
     Version,
@@ -135,11 +136,29 @@ def _field_changes(
     last = min((number for number in records if number >= write.version), default=0)
     covering = [records[number] for number in sorted(records) if first <= number <= last]
     if covering and not (is_rotation and _was_pruned(first, covering[0], records)):
-        return _recorded_changes(
+        changes = _recorded_changes(
             covering, records, is_rotation=is_rotation and former != "unchanged"
         )
-    # Other bytes show a replaced value, but only if the secret reads named fields.
-    return _changes_without_record(former, progress.former, named_fields, is_rotation=is_rotation)
+    else:  # other bytes show a replaced value, but only if the secret reads named fields
+        changes = _changes_without_record(
+            former, progress.former, named_fields, is_rotation=is_rotation
+        )
+    return _with_other_places(changes, progress.former)
+
+
+def _with_other_places(changes: FieldChanges, values: FormerValues) -> FieldChanges:
+    """Return the changes in which a field counts as moved if another secret has its value."""
+    places = [place for place in values.places if place.field in changes.replaced + changes.moved]
+    shared = {place.field for place in places}
+    replaced = tuple(name for name in changes.replaced if name not in shared)
+    return replace(
+        changes,
+        replaced=replaced,
+        moved=tuple(sorted(shared.union(changes.moved))),
+        not_compared=tuple(name for name in changes.not_compared if name not in shared),
+        places=tuple(sorted({*changes.places, *places})),
+        unread=tuple(sorted(set(values.unread))) if replaced else (),
+    )
 
 
 def _was_pruned(number: int, successor: FieldRecord, records: Mapping[int, FieldRecord]) -> bool:
@@ -162,6 +181,7 @@ def _recorded_changes(
     return FieldChanges.of(
         replaced=replaced.difference(moved),
         moved=replaced.intersection(moved),
+        places={OtherPlace(name, moved[name]) for name in replaced.intersection(moved)},
         added=added,
         removed={name for record in covering for name in record.removed} - present,
         unchanged=set(last.dates) - replaced - added,

@@ -81,6 +81,8 @@ def test_a_pruned_version_frees_only_its_own_replaced_values():
     app.rotate("app", DB_PASSWORD="db-2")
     app.rotate("app", JWT_SECRET="jwt-3")
     app.put(**FIRST)
+    app.run("approve app")  # it looks like a write from an old copy
+    app.settle()
     assert revocable(app.wait()) - {("DB_PASSWORD", 2)} == {("DB_PASSWORD", 3), ("JWT_SECRET", 3)}
 
 
@@ -102,6 +104,8 @@ def test_a_value_that_returns_from_an_unreadable_version_is_not_freed():
     app.rotate("app", STRIPE_KEY="stripe-2")
     app.delete(1)
     app.rotate("app", STRIPE_KEY="stripe-1", DB_PASSWORD="db-2")
+    app.run("approve app")  # it looks like a write from an old copy
+    app.settle()
     assert ("STRIPE_KEY", 1) not in app.revocable
     assert ("STRIPE_KEY", 2) in app.revocable
 
@@ -112,6 +116,8 @@ def test_a_version_too_old_to_be_compared_is_not_freed(monkeypatch):
     app.rotate("app", STRIPE_KEY="stripe-2")
     app.delete(1)
     app.rotate("app", STRIPE_KEY="stripe-1", DB_PASSWORD="db-2")
+    app.run("approve app")  # it looks like a write from an old copy
+    app.settle()
     assert app.revocable == {("STRIPE_KEY", 2), ("DB_PASSWORD", 2)}
 
 
