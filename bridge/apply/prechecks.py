@@ -44,6 +44,7 @@ class _Try:
     """One try at one server. The secrets that read the same write and fields share it.
 
     Attributes:
+        value: The keyed digest of the precheck's fields.
         waiting: The secrets that have yet to take its result.
         answered: Those that have taken it, and need a new try when they ask again.
     """
@@ -52,12 +53,16 @@ class _Try:
     precheck: Precheck
     result: Future[PrecheckFailure | None]
     began: float
+    value: bytes
     waiting: set[str] = field(default_factory=set, kw_only=True)
     answered: set[str] = field(default_factory=set, kw_only=True)
 
 
 class Prechecker:
-    """Keeps the recent tries.
+    """Keeps the recent tries, and the keyed digests of the values that were refused.
+
+    The stored verdict is about one write. The digests recognise its value in a later one, even if
+    that write is deleted, or a damaged one has come in between.
 
     Args:
         clock: Monotonic seconds.
@@ -67,6 +72,7 @@ class Prechecker:
         self._clock = clock
         self._key = secrets.token_bytes()
         self._tries: dict[tuple[Identity, Precheck, bytes], _Try] = {}
+        self._refusals: dict[tuple[Precheck, bytes], PrecheckFailure] = {}
 
     def outcome_while_waiting(self, action: CreateSecret) -> Outcome | None:
         """Return an outcome if the action's try is running or must queue, so Vault is not read."""
@@ -112,7 +118,7 @@ class Prechecker:
         for precheck, each in tries.items():
             each.waiting.remove(action.secret)
             each.answered.add(action.secret)
-            if failure := _failure_of(precheck, each.result):
+            if failure := self._failure_or_earlier_refusal(each):
                 failures[precheck] = failure
         if any(failure.is_refusal or not due.may_go_untested for failure in failures.values()):
             return _held(action, due, failures)
@@ -128,8 +134,18 @@ class Prechecker:
         key = (action.identity, precheck, hmac.digest(self._key, text.encode(), "sha256"))
         if key not in self._tries or action.secret in self._tries[key].answered:
             result = start_in_thread(partial(try_value, precheck, values))
-            self._tries[key] = _Try(action.identity, precheck, result, self._clock())
+            self._tries[key] = _Try(action.identity, precheck, result, self._clock(), key[-1])
         return self._tries[key]
+
+    def _failure_or_earlier_refusal(self, attempt: _Try) -> PrecheckFailure | None:
+        """Return why a try has failed. Only a passed try takes a value's refusal back."""
+        key = attempt.precheck, attempt.value
+        failure = _failure_of(attempt.precheck, attempt.result)
+        if failure is None:
+            self._refusals.pop(key, None)
+        elif failure.is_refusal:
+            self._refusals[key] = failure
+        return self._refusals.get(key, failure)
 
     def _is_running(self, attempt: _Try) -> bool:
         return not attempt.result.done() and self._clock() <= attempt.began + MAX_SECONDS
