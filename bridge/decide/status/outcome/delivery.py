@@ -310,11 +310,11 @@ def _is_failure_awaiting_rollback(
         return False
     if failed.id in decided.acquitted:
         return True
-    if failed.is_quarantined_for_all:  # the verdict names no service
+    if not any(failed.failed_service_ids):  # the verdict names no service
         versions = swarm.versions_of(failed.instance, failed.secret)
         users = (user for v in versions for user in swarm.services_by_secret.get(v.id, ()))
         return any(_is_rolling_back(decided.rollouts.get(user.name)) for user in users)
-    services = map(swarm.service_by_id.get, failed.failed_service_ids)
+    services = map(swarm.service_by_id.get, filter(None, failed.failed_service_ids))
     return all(each and _is_rolling_back(decided.rollouts.get(each.name)) for each in services)
 
 
