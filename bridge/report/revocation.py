@@ -11,6 +11,7 @@ from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.names import abbreviated_list
+from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import VersionName
 from bridge.report.vault_status.explanation import UNTESTED
 from bridge.report.vault_status.field_changes import shared_values_text, unread_versions_text
@@ -40,6 +41,7 @@ def revocation_lines(conditions: Sequence[Condition]) -> Iterator[str]:
         unused = [name for condition in alike for name in _unused_values(condition)]
         names = abbreviated_list(unused, rest=" (`status --json` lists all as `unused`)")
         yield f"Unused: {names}. {advice}"
+    yield from _warnings_of_only_copies(freeing)
     for condition in freeing:
         for guess in guesses_behind(condition):
             yield f"{condition.name}: {guess.text}. Read its log before you revoke anything."
@@ -52,6 +54,16 @@ def _lines_on_other_secrets(condition: Condition) -> Iterator[str]:
         yield f"{condition.name}: {shared_values_text(changes)}. Do not revoke it."
     if changes and changes.unread:
         yield f"{condition.name}: {unread_versions_text(changes)}."
+
+
+def _warnings_of_only_copies(conditions: Sequence[Condition]) -> Iterator[str]:
+    """Keep "unused" from reading as "remove it": it may be the key to last year's data."""
+    freed = (name for condition in conditions for name, _ in condition.freed)
+    if hand_made := [name.short for name in freed if name.number == HAND_MADE_VERSION]:
+        yield (
+            f"Vault may lack the value of {abbreviated_list(hand_made)}."
+            " Keep such a Docker secret while any data needs that value."
+        )
 
 
 def _unused_values(condition: Condition) -> Iterator[str]:
