@@ -405,6 +405,26 @@ def test_a_refusal_ends_with_the_precheck(server):
     assert (bench.values, bench.look().verdicts) == (["typo"], {})
 
 
+@pytest.mark.parametrize("between", ["deleted", "damaged"])
+@pytest.mark.parametrize(("value", "code", "expected"), [("typo", 3, "p1"), ("p2", 0, "p2")])
+def test_a_refused_value_that_is_written_again_goes_nowhere_untested(
+    server, between, value, code, expected
+):
+    bench = Checked()
+    bench.rotate("db", pw="typo")
+    server.is_away = True
+    if between == "deleted":
+        bench.vault.delete("db", 2)
+    else:
+        bench.vault.put("db", {"user": "u1"})
+    bench.settle()
+    bench.vault.put("db", {"pw": value, "user": "u1"})
+    bench.settle()
+    bench.run("approve pw", code=code)
+    bench.settle()
+    assert bench.values == [expected]
+
+
 def test_sync_does_not_finish_during_a_further_try(server):
     bench = Checked()
     bench.rotate("db", pw="typo")
