@@ -417,7 +417,7 @@ def resume(operator: Operator, *, name: str, reason: str) -> str:
 def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str) -> str:
     """Roll services back to version N, and keep them there.
 
-    They stay there until a write replaces a value that was rolled back, or until `resume`. Writes
+    They stay there until each write that was rolled back is corrected, or until `resume`. Writes
     of the secret's other fields wait until then. A write just before the command counts as the
     newest version, and is set aside. Without `--to`, each further `rollback` goes back one value
     more. It warns of a version that was declared unused. It needs `--to` for such a version if
