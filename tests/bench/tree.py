@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from functools import partial
 from itertools import batched
 from pathlib import Path
 
@@ -24,8 +25,8 @@ from bridge.model.text.times import parse_seconds
 from tests.bench.figures import Figure, print_table
 from tests.support.certificates import Authority
 from tests.support.images import import_bridge
-from tests.support.lab import Json, Lab
-from tests.support.processes import RunDirectory
+from tests.support.lab import Lab
+from tests.support.processes import RunDirectory, eventually
 from tests.support.relay import Relay
 from tests.support.stack import BridgeStack
 from tests.support.swarm import PrivateSwarm
@@ -51,12 +52,17 @@ class Result:
 
 
 class LargeTree:
-    """A tree in Vault, and the services that use its fields."""
+    """A tree in Vault, and the services that use its fields.
+
+    Attributes:
+        each_minute: Called during long waits.
+    """
 
     def __init__(self, lab: Lab, size: int) -> None:
         self._lab = lab
         self._paths = [f"app{number:05d}" for number in range(size)]
         self._values: dict[str, dict[str, str]] = {}
+        self.each_minute: Callable[[], object] = lambda: None
 
     def configure(self, *, files_all: bool) -> None:
         """Set the tree; without ``files_all``, each field gets a tree of its own."""
@@ -84,11 +90,11 @@ class LargeTree:
         early = self._paths[len(self._paths) // 10]
         urgent = []
         for name in (f"{self._alias(early, FIELDS[0])}_v1", self._alias(early, FIELDS[0])):
-            _wait_until(lambda name=name: self._secret(name), name)
+            self._wait_until(lambda name=name: self._secret(name), name)
             urgent.append(self._rotate_urgently())
         aliases = {self._alias(path, field) for path in self._paths[:-1] for field in FIELDS}
-        _wait_until(lambda: self._secret(max(aliases)), "the last alias")
-        _wait_until(lambda: aliases <= self._lab.swarm.secret_names(), "all aliases", 5.0)
+        self._wait_until(lambda: self._secret(max(aliases)), "the last alias")
+        self._wait_until(lambda: aliases <= self._lab.swarm.secret_names(), "all aliases", 5.0)
         listed = self._lab.swarm.call("GET", "/secrets")
         created = [raw["CreatedAt"] for raw in listed if raw["Spec"]["Name"] in aliases]
         return max(map(parse_seconds, created)) - began, max(urgent)
@@ -99,7 +105,7 @@ class LargeTree:
         version = f"{self._alias(path, FIELDS[0])}_v{self._write(path, FIELDS[:1])}"
         began = time.time()
         self._announce([path])
-        _wait_until(lambda: self._lab.swarm.references(service)["value"] == version, version)
+        self._wait_until(lambda: self._lab.swarm.references(service)["value"] == version, version)
         seconds = time.time() - began
         _say(f"an urgent rotation took {seconds:.1f} s")
         return seconds
@@ -120,13 +126,26 @@ class LargeTree:
             self._write(path, [field for of_path, field in fields if of_path == path])
         self._announce(paths)
         for alias, before in former.items():
-            _wait_until(lambda a=alias, b=before: self._secret(a) not in ("", b), f"a new {alias}")
+            self._wait_until(
+                lambda a=alias, b=before: self._secret(a) not in ("", b), f"a new {alias}"
+            )
         seconds = time.time() - began
 
         for index, (path, field) in enumerate(fields):
             contents = lab.swarm.read(lab.name(f"web{index // 10}"), f"{path}.{field}")
             assert contents == [self._values[path][field]], f"no task has the new {path}.{field}"
         return seconds
+
+    def _wait_until(self, is_done: Callable[[], object], subject: str, pause: float = 0.25) -> None:
+        began = called = time.monotonic()
+        while not is_done():
+            now = time.monotonic()
+            if now > began + _TIMEOUT:
+                raise TimeoutError(f"{subject} did not come")
+            if now > called + 60:
+                called = now
+                self.each_minute()
+            time.sleep(pause)
 
     def _alias(self, path: str, field: str) -> str:
         return self._lab.name(f"{path}_{field}")
@@ -150,14 +169,6 @@ def _say(text: str) -> None:
     print(time.strftime("%X"), text, file=sys.stderr, flush=True)
 
 
-def _wait_until(is_done: Callable[[], object], subject: str, pause: float = 0.25) -> None:
-    end = time.monotonic() + _TIMEOUT
-    while not is_done():
-        if time.monotonic() > end:
-            raise TimeoutError(f"{subject} did not come")
-        time.sleep(pause)
-
-
 def _deploy(lab: Lab, swarm: PrivateSwarm, ca: str, *, status: bool) -> BridgeStack:
     stack = BridgeStack(lab, swarm, bridge=_IMAGE, ca=ca)
     vault = lab.vault_settings()
@@ -170,19 +181,22 @@ def _deploy(lab: Lab, swarm: PrivateSwarm, ca: str, *, status: bool) -> BridgeSt
     return stack
 
 
-def _first_containers(stack: BridgeStack, swarm: PrivateSwarm) -> list[Json]:
-    """Return the containers of the guard and both bridges; fail if one was ever replaced."""
-    containers = [*stack.containers("proxy"), *stack.containers("bridge")]
-    services = [f"{stack.name}_proxy", stack.bridge]
-    tasks = swarm.call("GET", "/tasks", filters=json.dumps({"service": services}))
-    assert len(tasks) == len(containers) == 3, [task["Status"] for task in tasks]
-    return containers
+def _peak_memory(stack: BridgeStack, swarm: PrivateSwarm) -> dict[str, float]:
+    """Return the most MiB that each process had resident, with its mapped files.
 
-
-def _peak_memory(container: Json, swarm: PrivateSwarm) -> float:
-    """Return the most MiB that a container's main process had resident, with its mapped files."""
-    status = Path(f"/proc/{swarm.namespace}/root/proc/{container['State']['Pid']}/status")
-    return int(re.findall(r"VmHWM:\s*(\d+)", status.read_text())[0]) / 1024
+    It fails if a task was replaced, as after it has exceeded its limit.
+    """
+    services = json.dumps({"service": [f"{stack.name}_proxy", stack.bridge]})
+    tasks = swarm.call("GET", "/tasks", filters=services)
+    assert len(tasks) == 3, [task["Status"] for task in tasks]
+    peaks = []
+    for container in (*stack.containers("proxy"), *stack.containers("bridge")):
+        status = Path(f"/proc/{swarm.namespace}/root/proc/{container['State']['Pid']}/status")
+        peaks.append(int(re.findall(r"VmHWM:\s*(\d+)", status.read_text())[0]) / 1024)
+    guard, *bridges = peaks
+    memory = {"guard": guard, "leader": max(bridges), "standby": min(bridges)}
+    _say(", ".join(f"the {name} has had {peak:.0f} MiB" for name, peak in memory.items()))
+    return memory
 
 
 def measure(size: int, *, files_all: bool = True) -> Result:
@@ -205,14 +219,14 @@ def measure(size: int, *, files_all: bool = True) -> Result:
         lab.settings(vault={"address": vault.address, "ca_file": str(tls[2]), "auth": login})
         tree.prepare()
         stack = _deploy(lab, swarm, authority.file.read_text(), status=files_all)
-        _wait_until(stack.containers, "a bridge")
+        eventually(lambda: len(stack.containers()) == 2 and bool(stack.containers("proxy")))
+        tree.each_minute = partial(_peak_memory, stack, swarm)
         starts = (c["State"]["StartedAt"] for c in stack.containers("bridge"))
         mirroring, urgent = tree.follow_mirroring(began=min(map(parse_seconds, starts)))
         _say(f"all of {size} paths exist after {mirroring:.0f} s")
         rotation = tree.rotate()
 
-        guard, *bridges = (_peak_memory(c, swarm) for c in _first_containers(stack, swarm))
-        memory = {"guard": guard, "leader": max(bridges), "standby": min(bridges)}
+        memory = _peak_memory(stack, swarm)
         logs = stack.logs()
         assert "guard_refused" not in logs
         assert "unexpected_error" not in logs
