@@ -10,6 +10,7 @@ from bridge.check.credentials import (
     check_windows,
 )
 from bridge.check.logins_and_probes import check_prechecks
+from bridge.check.memory import check_memory
 from bridge.check.outputs import (
     check_access_to_requests_in_vault,
     check_audit,
@@ -22,6 +23,7 @@ from bridge.check.vault import check_vault
 from bridge.errors import BridgeError
 from bridge.model.configuration.desired import Desired
 from bridge.model.configuration.settings import Settings
+from bridge.model.cycle.world import World
 from bridge.model.reporting.findings import Finding, Level
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.report.terminal.rows import counted
@@ -30,12 +32,18 @@ from bridge.servers.vault import Vault
 
 
 def check(
-    desired: Desired, settings: Settings, now: float, *, values: bool = False
+    desired: Desired,
+    settings: Settings,
+    now: float,
+    *,
+    values: bool = False,
+    memory_limit: float | None = None,
 ) -> Iterator[Finding]:
     """Check the servers against the configuration, yielding findings as they arise.
 
     Args:
         values: Also read and check each current value once; none is shown.
+        memory_limit: The MiB that a bridge may use; None if there is no limit.
     """
     yield Finding(Level.OK, "configuration", counted(len(desired.secrets), "secret"))
     if settings.http:
@@ -60,6 +68,9 @@ def check(
                 yield from check_rights_for_credentials_without_entry(
                     vault, view, desired, settings.vault
                 )
+            if view and memory_limit:
+                world = World(vault_view, view)
+                yield from check_memory(vault, world, desired, memory_limit, values=values)
         yield from check_status_can_be_written_to_vault(vault, desired, settings.vault)
         yield from check_access_to_requests_in_vault(vault, desired.instance, settings.vault)
         yield from check_audit(vault, settings)

@@ -1,21 +1,28 @@
 """The command ``check``, which reports problems with a set-up."""
 
+import os
 import sys
 import time
+from contextlib import suppress
 from dataclasses import replace
 from typing import NoReturn
 
 import click
 
 from bridge.cli.shared import Options, command, console, print_json
+from bridge.errors import ConfigError
 from bridge.runtime.processes import was_started_by_launcher
 lazy from bridge.check import check as check_all
+lazy from bridge.check.memory import STACK_LIMIT
 lazy from bridge.check.summary import summarize_findings
 lazy from bridge.cli.launched import with_stack_findings
 lazy from bridge.config import Configuration
 lazy from bridge.config.yaml_file import read_with_includes
 lazy from bridge.model.reporting.findings import Finding, Level
 lazy from bridge.report.findings import print_findings
+lazy from bridge.setup.first_config import PROXY_ADDRESS
+lazy from bridge.sidecar.launcher import Launcher
+lazy from bridge.sidecar.stack_file import read_stack
 
 
 @command
@@ -72,9 +79,9 @@ def run_checks(
     options: Options, configuration: Configuration, *, values: bool = False
 ) -> list[Finding]:
     """Run all checks, and give each finding its line in the configuration."""
-    findings = list(
-        check_all(configuration.desired, configuration.settings, time.time(), values=values)
-    )
+    desired, settings = configuration.desired, configuration.settings
+    limit = _memory_limit_of(configuration)
+    findings = list(check_all(desired, settings, time.time(), values=values, memory_limit=limit))
     if was_started_by_launcher():
         findings = with_stack_findings(options.config, findings)
     source = read_with_includes(options.config)
@@ -85,3 +92,11 @@ def run_checks(
     located += [Finding(Level.WARNING, "configuration", w) for w in configuration.warnings]
     ignored = configuration.ignored_variables
     return located + [Finding(Level.WARNING, "environment", message) for message in ignored]
+
+
+def _memory_limit_of(configuration: Configuration) -> float | None:
+    """Return the MiB that the stack allows a bridge; None without a stack, or without a limit."""
+    if was_started_by_launcher():
+        with suppress(ConfigError):  # the check of the stack reports that
+            return read_stack(Launcher.of(os.environ).stack_file, os.environ).memory_limit
+    return STACK_LIMIT if configuration.settings.docker.host == PROXY_ADDRESS else None

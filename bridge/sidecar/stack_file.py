@@ -1,6 +1,7 @@
 """Reads the image, environment, secrets, mounts and networks of the bridge's tasks."""
 
 import os
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
@@ -117,6 +118,7 @@ class StackFile:
         proxy_socket: The machine's path of the socket that the proxy mounts, if any.
         proxy_user: The proxy's user and group.
         proxy_labels: The labels of the proxy's service.
+        memory_limit: The MiB that a bridge may use; None if there is no limit.
     """
 
     version: str
@@ -129,6 +131,7 @@ class StackFile:
     proxy_user: str = ""
     proxy_labels: Mapping[str, str] = field(default_factory=dict)
     networking: Networking = field(default_factory=Networking)
+    memory_limit: float | None = None
 
     @property
     def publishes_status_page(self) -> bool:
@@ -175,11 +178,22 @@ def read_stack(file: Path, environ: Mapping[str, str]) -> StackFile:
             networking=Networking.of_compose(
                 bridge, data.get("networks"), environ.get("BRIDGE_STACK", "bridge")
             ),
+            memory_limit=_memory_limit_of(bridge),
         )
     except PARSE_ERRORS as error:
         problem = f"{error} is not defined" if isinstance(error, KeyError) else "it is not valid"
         message = f"{problem}; `vault-bridge init --existing` prints a working stack"
         raise ConfigError((ConfigProblem(str(file), 0, "services.bridge", message),)) from None
+
+
+def _memory_limit_of(service: Json) -> float | None:
+    """Return a service's limit in MiB, from a size such as ``256M`` or ``1.5GiB``."""
+    limits = ((service.get("deploy") or {}).get("resources") or {}).get("limits") or {}
+    size = re.fullmatch(r"([\d.]+) ?([kmgt]?)i?b?", str(limits.get("memory")).lower())
+    if size is None:
+        return None
+    exponent = ("", "k", "m", "g", "t").index(size[2]) - 2
+    return float(size[1]) * 1024.0**exponent
 
 
 def _read_with_variables_expanded(file: Path, environ: Mapping[str, str]) -> Any:
