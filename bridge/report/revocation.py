@@ -24,6 +24,8 @@ def revocation_advice(condition: Condition, values: str) -> str:
         return f"The latest rotation is not confirmed, so do not revoke {values} yet."
     if not outcome.tested:
         return f"{UNTESTED}: test it before you revoke {values}."
+    if outcome.fields and outcome.fields.unread:
+        return f"You can revoke {values}, but {unread_versions_text(outcome.fields)}."
     return f"You can revoke {values}."
 
 

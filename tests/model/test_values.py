@@ -9,7 +9,7 @@ from bridge.errors import VaultUnreachable
 from bridge.model.configuration.desired import Format, Retain
 from bridge.model.reasons import Reason
 from bridge.model.versions.labels import FIELDS, SHARED
-from bridge.report.revocation import revocation_lines
+from bridge.report.revocation import revocation_advice, revocation_lines
 from bridge.servers.label_writes import write_labels
 from tests.model.harness.operated import entry
 from tests.model.harness.several_fields import Waiting, assert_frees_nothing, revocable
@@ -266,7 +266,9 @@ def test_a_version_that_cannot_be_read_is_named_and_holds_nothing_up(path):
     site.vault.destroy(path, 1)
     site.settle()
     assert site.wait()["exit_code"] == 0
-    for text in (site.wait()["text"], site.advice_of_status):
+    condition = site.condition("key")
+    tested = replace(condition, delivery=replace(condition.delivery, has_precheck=True))
+    for text in (site.wait()["text"], site.advice_of_status, revocation_advice(tested, "it")):
         assert f"could not read version 1 of kv/{path}" in text
     assert not site.condition("key").freed
 
