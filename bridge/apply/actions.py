@@ -13,6 +13,7 @@ from bridge.apply.aliases import AliasSwitcher, IssuedCredentialValues
 from bridge.apply.content_dates import (
     FieldComparer,
     content_dates_of,
+    inherited_quarantines,
     version_that_introduced_content,
     versions_replaced_by,
 )
@@ -21,11 +22,11 @@ from bridge.apply.contents import (
     FileContents,
     create_version_secrets,
     has_content,
+    is_content_of,
     labels_naming_equal_secrets,
     stored_files,
 )
 from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_template
-from bridge.apply.digests import ValueDigests
 from bridge.apply.key_labels import KeyLabeller
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
@@ -35,7 +36,6 @@ from bridge.apply.removal import SecretRemover
 from bridge.apply.returned_values import ReturnedValues
 from bridge.apply.shared_values import SharedValueLabeller
 from bridge.apply.version_reader import version_reader
-from bridge.decide.versions.docker_names import FieldNames
 from bridge.errors import (
     AnswerLost,
     BridgeError,
@@ -83,6 +83,7 @@ from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.labels import (
     CONTENT,
     CONTENT_ORIGIN,
+    FIELD_OF,
     FIELDS,
     FILE,
     KEYS,
@@ -107,6 +108,7 @@ from bridge.servers.swarm.calls import spec_name
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites, WriteStillRunning
+from bridge.sources.kv.digests import ValueDigests
 
 _MAX_RECORD_LENGTH = 32_000
 """Characters of the label ``fields``, enough for hundreds. Other Docker secrets keep copies of it.
@@ -178,10 +180,7 @@ class Applier:
         self.key_labeller = KeyLabeller(vault, self._swarm, clock)
         self.shared_values = SharedValueLabeller(vault, self._swarm, self._digests, clock)
         self.values = IssuedCredentialValues()
-        self.field_names: FieldNames | None = None  # the loop sets it for each plan
-        self._switcher = AliasSwitcher(
-            vault, self._swarm, values=self.values, grace_period=grace_period
-        )
+        self._switcher = AliasSwitcher(self._swarm, values=self.values, grace_period=grace_period)
         self._lease_manager = LeaseManager(
             vault,
             self._swarm,
@@ -316,7 +315,7 @@ class Applier:
             case WakeUpdater():
                 return self._write_service(action)
             case SwitchAlias():
-                return self._switcher.switch(action)
+                return self._switcher.switch(action, self._read_version)
             case NoteState():
                 return self._update_state_config(action)
 
@@ -330,8 +329,6 @@ class Applier:
                 message = f"{identity.source} was written again in the meantime"
                 return Outcome(action, Result.MOVED, message)
             fields, lease_labels = split_content_and_lease(kv_fields, action.content)
-            if self.field_names:
-                action = self.field_names.allot(action, fields)
             data = render_files(fields, action.content)
         except ContentRefused as error:
             return self._outcome_for_refused_content(action, Reason(error.reason), error.message)
@@ -387,16 +384,21 @@ class Applier:
         record = FieldComparer(
             action, version.fields, comparer, self._read_version, self._digests
         ).record()
+        if FIELD_OF in labels:
+            record = record.without_unread_fields()  # labels must not grow with their siblings
         if len(text := record.write()) <= _MAX_RECORD_LENGTH:
             labels[FIELDS] = text
         labels |= self.shared_values.labels_for(action)
-        if action.repeats_rolled_back_values(labels.get(SAME_BYTES), record.dates):
-            labels |= action.continued_rollback.labels
+        labels |= inherited_quarantines(action, labels.get(SAME_BYTES), record, self._read_version)
         dates = content_dates_of(comparer, action, data, record)
         if dates:
             labels[CONTENT] = dates.write()
         since = version_that_introduced_content(
-            self._read_version, action, data, labels.get(SAME_BYTES)
+            self._read_version,
+            action,
+            data,
+            labels.get(SAME_BYTES),
+            partial(is_content_of, self._swarm, action.preceding),
         )
         repeats_values = (
             dates and dates.unchanged and action.identity.created not in dates.files.values()

@@ -14,6 +14,7 @@ from typing import Any
 
 from bridge.apply.contents import FileContents, has_content
 from bridge.apply.label_copies import SwarmWithLabelCopies
+from bridge.apply.version_reader import ReadVersion
 from bridge.errors import ContentRefused, NameTaken, NotFound, SwarmRefused, VaultRefused
 from bridge.model.content.payload import render_files
 from bridge.model.cycle.actions import SwitchAlias
@@ -32,8 +33,6 @@ from bridge.model.versions.labels import (
     WOKEN,
 )
 from bridge.servers.label_writes import write_labels
-from bridge.servers.vault import Vault
-from bridge.sources.kinds import kind_of
 
 _ALIAS_DEPLOYED_MESSAGE = "a deploy has named the alias in the meantime"
 
@@ -90,18 +89,16 @@ class AliasSwitcher:
 
     def __init__(
         self,
-        vault: Vault,
         swarm: SwarmWithLabelCopies,
         *,
         values: IssuedCredentialValues,
         grace_period: Callable[[], AbstractContextManager[None]],
     ) -> None:
-        self._vault = vault
         self._swarm = swarm
         self._values = values
         self._grace = grace_period
 
-    def switch(self, action: SwitchAlias) -> Outcome:
+    def switch(self, action: SwitchAlias, read: ReadVersion) -> Outcome:
         """Switch the aliases of one secret.
 
         Between the removal of an alias and its creation, deploys that name it fail. To keep that
@@ -113,7 +110,7 @@ class AliasSwitcher:
             marks.add(QUARANTINE)
         if not marks.isdisjoint(spec.get("Labels") or {}):
             return Outcome(action, Result.MOVED, "the version was withdrawn in the meantime")
-        data = self._checked_value_for_alias(action) if action.creates else {}
+        data = self._checked_value_for_alias(action, read) if action.creates else {}
         if data is None:
             return Outcome(action, Result.MOVED, "the value of the version is no longer at hand")
         for service_id in action.previous_of:
@@ -139,7 +136,9 @@ class AliasSwitcher:
                 write_labels(self._swarm, action.version.id, {ALIASED: label})
         return Outcome(action, Result.DONE)
 
-    def _checked_value_for_alias(self, action: SwitchAlias) -> FileContents | None:
+    def _checked_value_for_alias(
+        self, action: SwitchAlias, read: ReadVersion
+    ) -> FileContents | None:
         """Return the value for a new alias, after checking that the version holds the same bytes.
 
         The value comes from memory, or is read from Vault and rendered again. Return None if it is
@@ -154,7 +153,7 @@ class AliasSwitcher:
             return None
         if version.identity.source.is_issued_once:
             return None
-        fields = kind_of(version.identity.source).read_version(self._vault, version.identity)
+        fields = read(action.write or version.identity)
         if fields is None:
             return None
         with suppress(ContentRefused):

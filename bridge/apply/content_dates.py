@@ -8,12 +8,11 @@ The engine can only say whether a whole file is equal. Where that does not settl
 earlier version is read from Vault.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
 from bridge.apply.contents import ContentComparer, FileContents
-from bridge.apply.digests import ValueDigests
 from bridge.apply.version_reader import ReadVersion, field_names_in_vault, read_kv_fields
 from bridge.errors import ContentRefused, VaultError, VaultRefused
 from bridge.model.content.fields import comparable_values, leaves_of, maps_and_lists_among
@@ -26,6 +25,8 @@ from bridge.model.stored.replaced import ContentOrigin, ReplacedVersion
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import REMADE
+from bridge.model.versions.source import Identity
+from bridge.sources.kv.digests import ValueDigests
 
 
 def content_dates_of(
@@ -90,6 +91,7 @@ def version_that_introduced_content(
     action: CreateSecret,
     data: FileContents,
     identical_id: str | None,
+    is_preceding: Callable[[FileContents], bool],
 ) -> ContentOrigin | None:
     """Return the Vault version since which a new version's content has been unchanged.
 
@@ -99,26 +101,34 @@ def version_that_introduced_content(
 
     Args:
         identical_id: Id of the newest earlier Docker secret with identical bytes.
+        is_preceding: Tests whether some files have the bytes of ``action.preceding``.
     """
     if action.preceding is None:
         return None
     preceding, first = action.preceding, action.identity
     # A rotation and a patch between two polls leave the rotation's own version unmirrored.
-    for version in action.unmirrored:
-        try:
-            fields = read(version)
-            files = render_files(fields, action.content) if fields else {}
-        except VaultError, ContentRefused:
-            break  # this must never hold up a rotation
-        if not files or any(files[file].reveal() != data[file].reveal() for file in data):
-            break
-        first = version
+    unmirrored = list(action.unmirrored)
+    while unmirrored and _has_bytes(_files_of(unmirrored[0], action, read), data):
+        first = unmirrored.pop(0)
     former = preceding.identity
     is_same_path = (first.source, first.path_created) == (former.source, former.path_created)
     if identical_id == preceding.id and is_same_path and first.version == former.version + 1:
         return _origin_of_repeated_content(preceding, action)
     rotated = identical_id is None
-    return ContentOrigin(first.version, first.created, rotated, through=action.identity.version)
+    kept = (w for w in unmirrored if is_preceding(_files_of(w, action, read)))
+    gap = next(((former.version, write.version) for write in kept), None)
+    return ContentOrigin(first.version, first.created, rotated, action.identity.version, gap=gap)
+
+
+def _files_of(write: Identity, action: CreateSecret, read: ReadVersion) -> FileContents:
+    """Return what an unmirrored write would give; nothing if that is unknown, or refused."""
+    with suppress(VaultError, ContentRefused):  # this must never hold up a rotation
+        return render_files(read(write) or {}, action.content)
+    return {}
+
+
+def _has_bytes(files: FileContents, data: FileContents) -> bool:
+    return bool(files) and all(files[file].reveal() == data[file].reveal() for file in data)
 
 
 def _origin_of_repeated_content(preceding: SecretVersion, action: CreateSecret) -> ContentOrigin:
@@ -158,6 +168,36 @@ def versions_replaced_by(
     return list(replaced.values())
 
 
+def inherited_quarantines(
+    action: CreateSecret, identical_id: str | None, record: FieldRecord, read: ReadVersion
+) -> Mapping[str, str]:
+    """Return the labels that set a new version aside, since it repeats what is set aside."""
+    continued, labels = action.continued_rollback, dict[str, str]()
+    has_same_bytes = action.preceding is not None and identical_id == action.preceding.id
+    if has_same_bytes and continued.failures and not _may_cure_failure(action, read):
+        labels |= continued.failures
+    if action.repeats_rolled_back_values(identical_id, record.dates):
+        labels |= continued.labels
+    return labels
+
+
+def _may_cure_failure(action: CreateSecret, read: ReadVersion) -> bool:
+    """Return whether a write has changed a field that came with the bytes that have failed.
+
+    Say that one write changed a user and its password, and mistyped the user. The correction leaves
+    the password as it is, but both must be tried again. Any other field's write is no cure.
+    """
+    failed = action.continued_rollback.failed_writes
+    try:
+        before, first, last, present = (read(write) or {} for write in (*failed, action.identity))
+    except VaultRefused, ValueError:
+        return False  # one of the writes is gone, and `retry` remains
+    together = (
+        name for name in before.keys() | first.keys() if before.get(name) != first.get(name)
+    )
+    return any(last.get(name) != present.get(name) for name in together)
+
+
 _MAX_VERSIONS_COMPARED = 10
 _MAX_FILES_COMPARED = 10
 """The number of changed files that the engine compares each with each."""
@@ -176,7 +216,7 @@ class FieldComparer:
     ) -> None:
         self._action = action
         content = action.content
-        self._safe_names = set() if content.every_field else set(fields_used(content) or ())
+        self._safe_names = set(fields_used(content) or ())
         for version in action.earlier_content.versions:
             if version.fields:
                 self._safe_names.update(version.fields.dates, version.fields.unread)
@@ -188,8 +228,7 @@ class FieldComparer:
         self._names_by_file: dict[str, tuple[str, ...]] = {}
         named = self._values.keys() & leaves_of(fields).keys()
         for file, file_content in content.by_file.items():
-            if file in named or not content.every_field:
-                self._names_by_file[file] = tuple(sorted(leaves_used(file_content, named)))
+            self._names_by_file[file] = tuple(sorted(leaves_used(file_content, named)))
 
     def _with_leaves_in_record(self, version: SecretVersion) -> SecretVersion:
         """Return an earlier version whose record names leaves, or else has no record."""

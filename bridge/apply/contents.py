@@ -14,6 +14,7 @@ from bridge.model.stored.docker_secret import (
     first_file_labels,
     labels_for_extra_file,
 )
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import SAME_BUT_FOR_NEWLINE, SAME_BYTES, UNCHANGED
 from bridge.servers.swarm.writable import WritableSwarm
 
@@ -54,6 +55,13 @@ def has_content(swarm: WritableSwarm, files: Mapping[str, StoredFile], data: Fil
     Raises the errors of ``Swarm.holds``.
     """
     return files.keys() == data.keys() and all(swarm.holds(*files[f], data[f]) for f in data)
+
+
+def is_content_of(swarm: WritableSwarm, version: SecretVersion | None, data: FileContents) -> bool:
+    """Return whether a version is known to hold exactly ``data``."""
+    with suppress(SwarmRefused, NotFound):  # it may be gone by now
+        return bool(version and data) and has_content(swarm, version.files if version else {}, data)
+    return False
 
 
 def stored_files(action: CreateSecret, version: tuple[str, str]) -> Mapping[str, StoredFile]:

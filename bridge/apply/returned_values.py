@@ -13,7 +13,6 @@ from contextlib import suppress
 from itertools import pairwise
 
 from bridge.apply.contents import ContentComparer
-from bridge.apply.digests import Digests, FieldDigest, ValueDigests, time_of_write
 from bridge.apply.version_reader import ReadVersion
 from bridge.errors import VaultRefused
 from bridge.model.content.flaws import DamageSign, Flaw
@@ -22,6 +21,7 @@ from bridge.model.content.values import is_user_or_host
 from bridge.model.cycle.actions import CreateSecret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
+from bridge.sources.kv.digests import Digests, FieldDigest, ValueDigests, time_of_write
 
 _CREDENTIAL_NAME = re.compile(r"pass|pwd?$|secret|token|key|pin$", re.IGNORECASE)
 

@@ -11,7 +11,6 @@ rotation (I8): the label then says that the comparison is incomplete.
 from collections.abc import Callable
 from math import inf
 
-from bridge.apply.digests import ValueDigests
 from bridge.apply.value_comparison import ValueComparison
 from bridge.apply.version_reader import version_reader
 from bridge.errors import Cancelled, SwarmError, VaultError, VaultRefused
@@ -25,6 +24,7 @@ from bridge.model.versions.source import Identity
 from bridge.servers.label_writes import write_labels
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
+from bridge.sources.kv.digests import ValueDigests
 
 _SECONDS_PER_CYCLE = 0.5
 """The time for reads, and again that for writes. Rollouts go on in between."""

@@ -12,7 +12,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from bridge.apply.digests import Digests, FieldDigest, ValueDigests
 from bridge.model.configuration.desired import Desired
 from bridge.model.content.payload import leaves_used
 from bridge.model.content.values import is_user_or_host
@@ -24,6 +23,7 @@ from bridge.model.stored.shared_values import Holder, SharedValues, stored_share
 from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity, Source
+from bridge.sources.kv.digests import Digests, FieldDigest, ValueDigests
 
 _MAX_HOLDERS = 3
 """The places that a label names for one value. Hundreds of paths may share a token."""

@@ -3,14 +3,14 @@
 from collections.abc import Callable, Mapping
 from functools import cache
 
-from bridge.apply.digests import ValueDigests
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import Content
-from bridge.model.content.fields import leaves_of, without_removed_fields
+from bridge.model.content.fields import leaves_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
 from bridge.servers.vault import Vault
 from bridge.sources.kinds import kind_of
+from bridge.sources.kv.digests import ValueDigests
 
 ReadVersion = Callable[[Identity], Mapping[str, object] | None]
 """Returns a version's fields, or None if its path was created again. Raises ``VaultError``."""
@@ -45,6 +45,6 @@ def read_kv_fields(version: SecretVersion, read: ReadVersion) -> Mapping[str, ob
 
 def field_names_in_vault(version: SecretVersion, content: Content, read: ReadVersion) -> set[str]:
     """Return an earlier version's leaves without those of a lease; empty if it cannot be read."""
-    names = set(leaves_of(without_removed_fields(read_kv_fields(version, read) or {}, content)))
+    names = set(leaves_of(read_kv_fields(version, read) or {}))
     lease = content.lease
     return names - {lease.id_field, lease.accessor_field} if lease else names

@@ -6,7 +6,7 @@ each value is read once, checked and discarded. No value is shown.
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Generator, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
@@ -16,16 +16,16 @@ from bridge.apply.contents import ContentComparer, FileContents
 from bridge.apply.damage import RenderedVersion, assess_damage, is_template_in_use
 from bridge.apply.version_reader import version_reader
 from bridge.check.summary import cause_key_for_refused_content
-from bridge.decide.inputs.fields import require_usable_names
-from bridge.decide.inputs.resolve import resolve_trees_and_labels
+from bridge.decide.inputs.fields import allot_names
+from bridge.decide.inputs.resolve import resolve_to_whole_paths
 from bridge.decide.inputs.trees import tree_that_provides_secret
 from bridge.decide.versions.approvals import reference_versions_for_damage_check
 from bridge.errors import ContentRefused, Exit, SwarmError, VaultError, VaultRefused
-from bridge.model.advice.sentences import format_steps
+from bridge.model.advice.sentences import RENAME_FIELD, format_steps
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
 from bridge.model.content.agent_templates import advice_for_vault_agent_template
-from bridge.model.content.fields import string_field_value
+from bridge.model.content.fields import has_value, string_field_value
 from bridge.model.content.flaws import Flaw, describe_flaws, flaw_warning
 from bridge.model.content.payload import fields_used, render_files
 from bridge.model.cycle.world import World
@@ -35,7 +35,7 @@ from bridge.model.stored.leased import split_content_and_lease
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.vault.policy_rule import Rule
 from bridge.model.vault.view import VaultView
-from bridge.model.versions.documents import Unreadable
+from bridge.model.versions.documents import UNNAMED_FIELD, Unreadable
 from bridge.model.versions.source import Identity, Source
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.observe.vault.read import read_vault_view
@@ -96,7 +96,7 @@ def _tree_secrets(world: World, desired: Desired) -> Mapping[Source, SecretsByCo
     """Return the secrets that the trees currently resolve to, by source."""
     by_source: defaultdict[Source, dict[str, DesiredSecret]] = defaultdict(dict)
     configured = {secret.name for secret in desired.secrets}
-    for secret in resolve_trees_and_labels(desired, world).desired.secrets:
+    for secret in resolve_to_whole_paths(desired, world).desired.secrets:
         if secret.name not in configured:
             tree = tree_that_provides_secret(secret.name, secret.source, desired.trees)
             key = f"trees.{desired.trees.index(tree)}" if tree else "trees"
@@ -149,13 +149,13 @@ def _check_field_names_of_version(
     outline = kind_of(identity.source).outline(vault, identity)
     if outline is None:
         return
-    for where, secret in secrets.items():
+    for where, secret in (yield from _with_fields_as_secrets(secrets, identity, outline)):
         yield from check_for_unfilled_placeholders(where, secret.content, outline.keys())
         lease = secret.content.lease
         try:
             for key in (lease.id_field, lease.accessor_field) if lease else ():
                 string_field_value(outline, key)
-            render_files(outline, _with_checked_fields(secret, outline).content)
+            render_files(outline, secret.content)
         except ContentRefused as error:
             if error.reason in _DETECTABLE_BY_NAMES or not outline:
                 # The fields that a template uses may depend on the values.
@@ -167,10 +167,23 @@ def _check_field_names_of_version(
                 yield _finding_for_refused_content(error, identity, where, secret, level)
 
 
-def _with_checked_fields(secret: DesiredSecret, fields: Mapping[str, Any]) -> DesiredSecret:
-    if secret.content.every_field:
-        require_usable_names(secret.name, fields, {})
-    return secret.with_fields(fields)
+def _with_fields_as_secrets(
+    secrets: SecretsByConfigKey, identity: Identity, fields: Mapping[str, Any]
+) -> Generator[Finding, None, list[tuple[str, DesiredSecret]]]:
+    """Return the secrets with their keys, expanded; report each field without a usable name."""
+    expanded = []
+    for where, secret in secrets.items():
+        if not secret.content.every_field:
+            expanded.append((where, secret))
+            continue
+        present = (name for name, value in fields.items() if value is not None)
+        names = dict.fromkeys(n if has_value(fields[n]) else UNNAMED_FIELD for n in present)
+        usable, refused = allot_names(secret.name, names, {})
+        expanded += [(where, each) for each in secret.secrets_of_fields(usable)]
+        for why in refused.values():
+            error = ContentRefused(Reason.FORMAT_CANNOT_HOLD, f"{why}; {RENAME_FIELD}")
+            yield _finding_for_refused_content(error, identity, where, secret, Level.ERROR)
+    return expanded
 
 
 def _format_of_unrenderable_file(outline: Mapping[str, Any], content: Content) -> Format:
@@ -200,15 +213,15 @@ def _check_value(
         message = f"{source} changed during the check: check it once more"
         yield Finding(Level.NOTE, ", ".join(secrets), message)
         return
-    for where, secret in secrets.items():
+    for where, secret in (yield from _with_fields_as_secrets(secrets, identity, fields)):
         try:
             content, _ = split_content_and_lease(fields, secret.content)
-            secret = _with_checked_fields(secret, content)  # noqa: PLW2901 - the same secret
             files = render_files(content, secret.content)
         except ContentRefused as error:
             yield _finding_for_refused_content(error, identity, where, secret, Level.ERROR)
         else:
-            message = f"the content of version {identity.version} of {source} was read, and fits"
+            what = f"the field {secret.content.field}" if secret.field_of else "the content"
+            message = f"{what} of version {identity.version} of {source} was read, and fits"
             flawed = damage.finding(where, secret, identity, content, files)
             yield from check_for_unfilled_placeholders(where, secret.content, content.keys())
             yield flawed or Finding(Level.OK, where, message)
@@ -220,7 +233,7 @@ def _finding_for_refused_content(
     """Return the finding for a version that does not fit, at the key that it fails."""
     field = "kv.field" if where.startswith("secrets.") else "field"
     by_format = {Format.RAW: field, Format.TEMPLATE: "template", Format.FILES: "files"}
-    key = by_format.get(secret.content.format, "format")
+    key = "files" if secret.field_of else by_format.get(secret.content.format, "format")
     message = f"{error.reason}: version {identity.version} of {identity.source}: {error.message}"
     if error.reason == Reason.FIELD_MISSING:
         message += f"; correct `{key}`, or write a version that has it"

@@ -401,7 +401,6 @@ def _check_secret_in_service(
         unmapped,
         named=secret.content.by_file,
         former_names=secret.former_names,
-        every_field=secret.content.every_field,
         owners=owners,
     )
     if files.hold:

@@ -67,6 +67,8 @@ def adopt_secrets(
         closing(Vault.for_command(configuration.settings.vault)) as vault,
     ):
         view = read_swarm_view(swarm, configuration.desired.instance, time.time())
+        resolved = resolve_without_vault(configuration.desired, view)
+        names = tuple(each for name in names for each in resolved.fields_of(name) or [name])
         in_variables, new_records = find_variables(configuration, view, names)
         adoptable, refused = _find_adoptable(
             configuration,
@@ -89,7 +91,6 @@ def adopt_secrets(
             if adoptable:
                 requests = operator.adoption_requests(matches, reason)
                 restarts = _forecast_restarts(configuration, vault, requests, dry_run=dry_run)
-        resolved = resolve_without_vault(configuration.desired, view)
         ids = {name: [each.docker.id for each in compared] for name, compared in adoptable.items()}
         print_each_finding(check_for_harmful_restarts(resolved, view, ids), console(stderr=True))
         if not dry_run and (warning := operator.record_variables(new_records)):

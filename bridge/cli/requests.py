@@ -261,10 +261,7 @@ def _wait_for_all_requests(
     began = time.monotonic()
     codes = []
     is_in_doubt = is_tested = False
-    if is_rollback:
-        # The other half of a pair is rolled back too.
-        names = dict.fromkeys((*names, *(each.secret for each in operator.expected)))
-    for name in names:
+    for name in _secrets_to_follow(operator, names, is_rollback=is_rollback):
         spent = 0 if is_timeout_option_omitted() else int(time.monotonic() - began)
         remaining = max(timeout - spent, 0)
         for warning in operator.add_latest_vault_writes_to_wait_for(name):
@@ -282,6 +279,17 @@ def _wait_for_all_requests(
             codes.append(_warn_of_users(name, users))
             is_in_doubt |= bool(users)
     return _Result(max(codes), is_in_doubt, is_tested)
+
+
+def _secrets_to_follow(operator: Operator, names: Iterable[str], *, is_rollback: bool) -> list[str]:
+    chosen = [each.secret for each in operator.expected]
+    secrets: list[str] = []
+    for name in names:
+        # Of the fields of `files: all`, those count that the request leads to some version.
+        fields = operator.fields_of(name)
+        secrets += [field for field in fields if field in chosen] or fields or [name]
+    # The other half of a pair is rolled back too.
+    return list(dict.fromkeys((*secrets, *chosen) if is_rollback else secrets))
 
 
 def _warn_of_unrevoked_credentials(plan: Plan, name: str) -> Exit:

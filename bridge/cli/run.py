@@ -15,7 +15,6 @@ from bridge.errors import ConfigError, Exit
 from bridge.model.reporting.events import Event
 from bridge.runtime import logs
 from bridge.runtime.processes import refuse_new_privileges
-lazy from bridge.apply.digests import ValueDigests
 lazy from bridge.cli.screen import Screen
 lazy from bridge.evidence.auditor import PendingEvidence
 lazy from bridge.health.endpoint import serving_queries
@@ -30,6 +29,7 @@ lazy from bridge.report.status.table import print_status
 lazy from bridge.report.terminal.live_lines import unfinished_work_message
 lazy from bridge.servers.rechecks import PeriodicLoginChecks
 lazy from bridge.servers.vault import Vault
+lazy from bridge.sources.kv.digests import ValueDigests
 
 
 @command

@@ -80,8 +80,10 @@ def print_status_once(
         _print_text(observation, name, console(), wide=wide, whole=whole)
     plan = observation.shown.plan
     if name:
-        holds = tuple(hold for hold in plan.holds if hold.secret in ("", name))
-        plan = replace(plan, holds=holds, conditions=(observation.condition_of(name),))
+        conditions = observation.conditions_of(name)
+        names = {"", *(condition.name for condition in conditions)}
+        holds = tuple(hold for hold in plan.holds if hold.secret in names)
+        plan = replace(plan, holds=holds, conditions=conditions)
     return exit_code(plan)
 
 
@@ -131,12 +133,16 @@ class _SwarmReadWithStatus:
         """Return the name of the secret that has a file or alias of this name; else ``name``."""
         return name and resolve_without_vault(self.desired, self.view).secret_called(name)
 
-    def condition_of(self, name: str) -> Condition:
-        """Return the condition of one secret. Raises ``click.UsageError`` if there is none."""
-        conditions = {condition.name: condition for condition in self.shown.plan.conditions}
-        if name in conditions:
-            return conditions[name]
-        suggestion = closest_name(name, conditions)
+    def conditions_of(self, name: str) -> tuple[Condition, ...]:
+        """Return the condition of one secret, those of its fields, or without a name all.
+
+        Raises ``click.UsageError`` if there is none.
+        """
+        conditions = self.shown.plan.conditions
+        own = tuple(c for c in conditions if not name or name in (c.name, c.delivery.field_of))
+        if own or not name:
+            return own
+        suggestion = closest_name(name, [condition.name for condition in conditions])
         hint = (
             f"did you mean {suggestion}?" if suggestion else "`vault-bridge status` lists them all"
         )
@@ -206,12 +212,10 @@ def _print_json(observation: _SwarmReadWithStatus, name: str) -> None:
     }
     if result.unreachable:
         vault["vault_error"] = result.unreachable
-    conditions = (observation.condition_of(name),) if name else result.plan.conditions
+    conditions = observation.conditions_of(name)
     secrets = with_aliases(status_json(conditions), observation.view, observation.desired.instance)
-    if name:
-        secrets["secrets"][0] |= secret_details_json(
-            conditions[0], observation.view, observation.desired.instance
-        )
+    for shown, condition in zip(secrets["secrets"], conditions if name else (), strict=False):
+        shown.update(secret_details_json(condition, observation.view, observation.desired.instance))
     requests = {"requests": asdict(observation.requests) if observation.requests else None}
     print_json(secrets | instance_holds_json(result.plan.holds) | bridge | vault | requests)
 
@@ -221,8 +225,8 @@ def _print_text(
 ) -> None:
 
     result, now = observation.shown, observation.now
-    conditions = (observation.condition_of(name),) if name else result.plan.conditions
-    if name:
+    conditions = observation.conditions_of(name)
+    if [condition.name for condition in conditions] == [name]:
         desired = with_mirrored_tree_secrets(observation.desired, observation.view)
         sources = {secret.name: str(secret.source) for secret in desired.secrets}
         source, instance = sources.get(name, ""), observation.desired.instance

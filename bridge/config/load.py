@@ -40,7 +40,6 @@ from bridge.keys.locations import resolve_path_in_folder
 from bridge.keys.vault_variables import TOKEN, VaultVariables
 from bridge.model.configuration.auth import METHODS, Auth
 from bridge.model.configuration.desired import (
-    ANY_FIELD,
     Content,
     Decode,
     Desired,
@@ -326,7 +325,7 @@ def _build_desired_secret(
         file_adopt_names=tuple((file, former) for file, f in listed for former in f.adopt_names),
         config_error=missing_field_error(kind, content),
         rotates=tuple((file, f.rotates) for file, f in listed if f.rotates is not None),
-    ).with_fields([ANY_FIELD])
+    )
 
 
 def _build_secret_content(

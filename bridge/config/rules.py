@@ -96,11 +96,6 @@ def _unprotected_engine_errors(docker: DockerSettings) -> KeyErrors:
         yield ("docker", "host"), message
 
 
-def _stems_of(secret: DesiredSecret) -> dict[str, str]:
-    """Return a secret's ``names``. The fields of ``files: all`` are unknown, so it is one file."""
-    return {"": secret.name} if secret.content.every_field else secret.names
-
-
 def _key_of_file(secret: DesiredSecret, file: str) -> Key:
     return ("secrets", secret.name, "files", file) if file else ("secrets", secret.name)
 
@@ -115,9 +110,7 @@ def _docker_name_clashes(desired: Desired, names: Iterable[str]) -> KeyErrors:
             yield ("secrets", name), message
 
     owners = {lower: f"the secret `{name}`" for lower, name in spellings.items()}
-    files = (
-        (s, file, stem) for s in desired.secrets for file, stem in _stems_of(s).items() if file
-    )
+    files = ((s, file, stem) for s in desired.secrets for file, stem in s.names.items() if file)
     for secret, file, stem in files:
         key = _key_of_file(secret, file)
         if len(stem) > MAX_NAME:
@@ -129,7 +122,7 @@ def _docker_name_clashes(desired: Desired, names: Iterable[str]) -> KeyErrors:
 
 def _alias_clashes(desired: Desired) -> KeyErrors:
     """Yield an error for each alias name that does not identify one file of one secret."""
-    owners = {stem.lower(): stem for s in desired.secrets for stem in _stems_of(s).values()}
+    owners = {stem.lower(): stem for s in desired.secrets for stem in s.names.values()}
     for secret in desired.secrets:
         for file, alias in secret.aliases:
             stem = docker_base_name_of_file(secret.name, file)
@@ -144,7 +137,7 @@ def _adopt_name_clashes(desired: Desired) -> KeyErrors:
     """Yield an error for each ``adopt_names`` entry with two owners: a stack's key needs one."""
     owners: dict[str, str] = {}
     for secret in desired.secrets:
-        owners |= {stem: stem for stem in _stems_of(secret).values()}
+        owners |= {stem: stem for stem in secret.names.values()}
         owners |= dict.fromkeys(secret.adopt_names, secret.name)
     for secret in desired.secrets:
         for file, former in secret.file_adopt_names:
@@ -206,7 +199,7 @@ def _targets_of(secret: DesiredSecret) -> Iterator[tuple[str, int, str]]:
             if entry.target or entry.file:
                 targets = [entry.target or docker_base_name_of_file(secret.name, entry.file)]
             else:
-                targets = sorted(_stems_of(secret).values())
+                targets = sorted(secret.names.values())
             yield from ((mapping.service, index, target) for target in targets)
 
 

@@ -59,6 +59,17 @@ def _all_files_errors(secret: Mapping[str, Any]) -> KeyErrors:
         yield ("files",), "`all` is for `kv`: list the files"
     for key in _keys_beside_files(secret, ("format", "template", "stack_keys", "adopt_names")):
         yield key, "`files: all` makes a file of each field, named after it: leave this out"
+    if "adopt_variables" in secret:
+        yield ("adopt_variables",), "give that field an entry of its own, called `NAME_FIELD`"
+    if "lease" in as_mapping(secret.get("kv")):
+        yield (
+            ("files",),
+            "the files of a lease must move together, so list them",
+        )
+    for service, files in as_mapping(secret.get("services")).items():
+        for file in map(as_mapping, files if isinstance(files, list) else [files]):
+            if "target" in file and "file" not in file:
+                yield ("services", service), "say with `file` which field gets that target"
     if isinstance(secret.get("alias"), str):
         yield ("alias",), "each field's alias is called `NAME_FIELD`: write `true`"
 

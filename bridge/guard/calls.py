@@ -242,11 +242,11 @@ class _DockerApiRequest:
         named = self._read_referenced_secrets(
             ref for raw in listed for ref in secret_references_in(raw["Spec"])
         )
-        docker_secrets = named | self._docker_secrets_of_entry(labels[SECRET])
+        names, docker_secrets = {labels[SECRET], present.labels.get(SECRET, labels[SECRET])}, named
+        for name in names:
+            docker_secrets |= self._docker_secrets_of_entry(name)
         for service_id, record in new_baselines.items():
-            self.rules.check_rollout_record(
-                labels[SECRET], record, services[service_id], docker_secrets
-            )
+            self.rules.check_rollout_record(names, record, services[service_id], docker_secrets)
         for service_id, record in higher_counts.items():
             service = services[service_id]
             self.rules.check_recorded_count(record, service, self._own_secrets_of(service))

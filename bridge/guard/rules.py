@@ -14,6 +14,7 @@ from bridge.model.configuration.desired import (
     Desired,
     DesiredSecret,
     FileFields,
+    files_of_field,
     may_request_secret_by_label,
 )
 from bridge.model.configuration.hand_made_names import match_hand_made_name, why_not_adoptable
@@ -67,12 +68,27 @@ class GuardRules:
         self._desired = desired
         self._max_versions = max_versions
         self._listed = {secret.name: secret for secret in desired.secrets}
-        self._max_tree_secrets = 2 * sum(tree.max_secrets for tree in desired.trees)
+        paths = [(tree.max_secrets, tree.content) for tree in desired.trees]
+        paths += [(1, secret.content) for secret in desired.secrets if secret.content.every_field]
+        self._max_tree_secrets = 2 * sum(n * (MAX_FILES if c.every_field else 1) for n, c in paths)
 
     def configured(self, name: str | None) -> list[DesiredSecret]:
-        """Return the entry of a name, or else what each tree would make of it."""
+        """Return the entry of a name, or else what each tree or ``files: all`` would make of it."""
         if name is None or not is_valid_name(name):
             return []
+        if name in self._listed:
+            return [self._listed[name]]
+        # Only Vault knows the fields of `files: all`, so any `_` may be the one before a field.
+        splits = ((name[:at], name[at + 1 :]) for at, sign in enumerate(name) if sign == "_")
+        of_fields = (
+            whole.secrets_of_fields((field,))[0]
+            for start, field in splits
+            for whole in self._whole_paths(start)
+            if whole.content.every_field
+        )
+        return [*self._whole_paths(name), *of_fields]
+
+    def _whole_paths(self, name: str) -> list[DesiredSecret]:
         if name in self._listed:
             return [self._listed[name]]
         # Only Vault knows the paths of a tree, so the source is a stand-in.
@@ -118,12 +134,8 @@ class GuardRules:
     def _check_quota_of_secret(
         self, secret: DesiredSecret, new: DockerSecret, siblings: Collection[DockerSecret]
     ) -> None:
-        has_any_fields = secret.content.every_field
-        most = self._max_versions * (MAX_FILES if has_any_fields else len(secret.names))
-        if ALIAS_OF in new.labels:
-            # A switch must not fail for old versions. Only `files: all` leaves the aliases open.
-            siblings = [each for each in siblings if has_any_fields and ALIAS_OF in each.labels]
-        if len(siblings) >= most:
+        most = self._max_versions * len(secret.names)
+        if len(siblings) >= most and ALIAS_OF not in new.labels:  # no switch fails for old versions
             remedy = "lower `retain`, or raise the guard's --max-versions"
             raise GuardRefusal(
                 GuardRule.QUOTA, f"{secret.name} has {most} Docker secrets: {remedy}"
@@ -173,11 +185,20 @@ class GuardRules:
             return
         if not wanted and was_adopted and name not in self._listed:
             return  # `forget` gives it back; a created one would escape the quota that way
+        if self._is_conversion_to_field(name, present.labels, wanted):
+            return
         for label in _FIXED:
             if wanted.get(label) != present.labels.get(label):
                 raise GuardRefusal(
                     GuardRule.LABELS, f"the label {label} of {present.name} is fixed"
                 )
+
+    def _is_conversion_to_field(self, name: str, present: Labels, wanted: Labels) -> bool:
+        """Return whether a file of a secret with ``files: all`` becomes that field's secret."""
+        file = present.get(FILE) or present.get(ALIAS_FILE)
+        fixed = {label: wanted[label] for label in _FIXED if label in wanted}
+        is_of_field = bool(file) and fixed == {INSTANCE: self.instance, SECRET: f"{name}_{file}"}
+        return is_of_field and any(secret.content.every_field for secret in self.configured(name))
 
     def _check_new_alias(self, present: DockerSecret, wanted: Labels) -> None:
         """Let no other Docker secret pass for an alias, of which the guard shows all labels."""
@@ -193,6 +214,8 @@ class GuardRules:
         secret = self._listed.get(name or "")
         if secret is None or present.labels.get(INSTANCE, self.instance) != self.instance:
             return False
+        if secret.content.every_field:
+            return False
         if any(present.name == alias for _, alias in secret.aliases):
             return True
         match = match_hand_made_name(secret, present.name)
@@ -205,14 +228,20 @@ class GuardRules:
     # --- services --------------------------------------------------------------------------------
 
     def check_rollout_record(
-        self, name: str, record: RollRecord, service: Json, docker_secrets: DockerSecrets
+        self,
+        names: Collection[str],
+        record: RollRecord,
+        service: Json,
+        docker_secrets: DockerSecrets,
     ) -> None:
         """Allow a roll record to name only what the secret may replace, or an earlier one names.
 
         Args:
+            names: The secret's name, and its former one if its file becomes a field's secret.
             docker_secrets: Those that the service has, and all of this secret.
         """
-        allowances = self._allowed_reference_changes([name], service, docker_secrets)
+        allowances = self._allowed_reference_changes(names, service, docker_secrets)
+        name = max(names)
         allowed_references = [
             ref
             for each in allowances
@@ -348,13 +377,14 @@ class GuardRules:
                 for s in docker_secrets.values()
                 if secret_name_in_labels(s.labels, self.instance) == name
             ]
-            fields = {each.labels[FILE] for each in own if FILE in each.labels}
             records = [RollRecord.read(each.labels[label]) for each in own if label in each.labels]
             allowances += [
                 AllowedReferenceChanges(
                     instance=self.instance,
-                    secret=secret.with_fields(fields),
-                    files=self._allowed_file_fields(secret, service["Spec"]),
+                    secret=secret,
+                    files=()
+                    if secret.content.every_field
+                    else self._allowed_file_fields(secret, service["Spec"]),
                     present=secret_references_in(service["Spec"]),
                     records=list(filter(None, records)),
                     docker_secrets=docker_secrets,
@@ -368,13 +398,15 @@ class GuardRules:
         for mapping in secret.services:
             if mapping.service == spec["Name"]:
                 return mapping.files
-        value = secret_request_labels(spec.get("Labels") or {}).get(secret.name)
+        name = secret.field_of or secret.name
+        value = secret_request_labels(spec.get("Labels") or {}).get(name)
         if value is None or not may_request_secret_by_label(
-            self._desired.discovery, spec["Name"], secret.name
+            self._desired.discovery, spec["Name"], name
         ):
             return ()
         fields = read_request_label(value)
-        return (fields,) if isinstance(fields, FileFields) else ()
+        files = (fields,) if isinstance(fields, FileFields) else ()
+        return files_of_field(files, secret.content.field or "") if secret.field_of else files
 
 
 def rollout_records_to_check(
@@ -461,8 +493,8 @@ def _is_replicated_and_runs_to_completion(spec: Json) -> bool:
 
 def _has_allowed_name(secret: DesiredSecret, new: DockerSecret) -> bool:
     file = new.labels.get(ALIAS_FILE if ALIAS_OF in new.labels else FILE, "")
-    # Only Vault knows the fields of `files: all`, so any may exist.
-    secret = secret.with_fields([file])
+    if secret.content.every_field:
+        return False  # only its fields are stored
     if ALIAS_OF in new.labels:
         return (file, new.name) in secret.aliases
     stem = secret.names.get(file)

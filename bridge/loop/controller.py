@@ -23,7 +23,6 @@ from math import inf
 
 lazy import tenacity
 
-from bridge.apply.digests import ValueDigests
 from bridge.config import Configuration
 from bridge.decide.commands.selection import SecretSelection
 from bridge.decide.next_cycle.cadence import (
@@ -62,6 +61,7 @@ from bridge.servers.label_writes import update_state_config_if_exists
 from bridge.servers.rechecks import PeriodicLoginChecks
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
+from bridge.sources.kv.digests import ValueDigests
 lazy from bridge.model.cycle.plan_file import PlanFile
 
 CREDENTIAL_LOOKUP_INTERVAL = 3600.0

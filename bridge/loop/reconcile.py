@@ -6,17 +6,18 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from bridge.apply.actions import Applier
-from bridge.apply.digests import ValueDigests
+from bridge.apply.field_labels import convert_to_fields
+from bridge.apply.order import MIRROR_SECONDS
 from bridge.config import Configuration
 from bridge.decide.context import Context
 from bridge.decide.credentials.outage import ids_retired_by
 from bridge.decide.cycle import decide
+from bridge.decide.inputs.resolve import ResolvedConfiguration
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
 from bridge.decide.status.unchecked import (
     generations_to_precheck,
     with_reasons_for_skipped_precheck,
 )
-from bridge.decide.versions.docker_names import FieldNames
 from bridge.errors import Cancelled, PlanDiffers, SwarmError
 from bridge.evidence.auditor import Auditor, PendingEvidence
 from bridge.evidence.records import RecordAuthor
@@ -28,9 +29,11 @@ from bridge.loop.vault_requests import VaultRequestHandler
 from bridge.loop.watch import Observer
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService
+from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.cycle.plan import Plan, has_writes_besides_renewals
 from bridge.model.cycle.world import LastRead, World
+from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
@@ -44,6 +47,7 @@ from bridge.runtime.logs import Log
 from bridge.runtime.processes import this_host
 from bridge.servers.label_writes import store_refused_writes, update_state_config_if_exists
 from bridge.servers.vault.background import BackgroundWrites
+from bridge.sources.kv.digests import ValueDigests
 lazy from bridge.decide.preview import only_planned
 lazy from bridge.decide.preview.forecast import forecast_changes
 lazy from bridge.model.cycle.plan_file import PlanFile
@@ -114,7 +118,8 @@ class Reconciler:
             clock=clock,
             pending_evidence=pending_evidence,
         )
-        self.observer = Observer(configuration, wiring, clock)
+        digests = digests or ValueDigests()
+        self.observer = Observer(configuration, wiring, clock, digests)
         self._planning = CyclePlanner(self._desired, self.observer, clock)
         self._requests = VaultRequestHandler(configuration, wiring, clock, log)
         self._standby_check = StandBy(wiring.vault, wiring.swarm)
@@ -284,6 +289,8 @@ class Reconciler:
                 world,
                 resolved,
             )
+        if leads and resolved.unconverted:
+            world, resolved = self._convert_to_fields(resolved)
         cycle = self._planning.decide(resolved, world, self.memory)
         if leads:
             return self._finish_cycle_as_leader(cycle, vault=vault)
@@ -294,6 +301,23 @@ class Reconciler:
         self._state_log.log_changes(cycle.plan)
         self._update_memory(cycle, ())
         return CycleResult(cycle.world, cycle.plan, (), self._wiring.lead.leader)
+
+    def _convert_to_fields(
+        self, resolved: ResolvedConfiguration
+    ) -> tuple[World, ResolvedConfiguration]:
+        """Label each field of ``files: all`` as a secret; return a new observation."""
+        deadline = self._clock.boot() + MIRROR_SECONDS
+        refusals = convert_to_fields(
+            self._wiring.swarm,
+            resolved.unconverted,
+            self._desired.instance,
+            self.observer.swarm.read_all(),
+            lambda: self._clock.boot() < deadline and not self._must_not_act(),
+        )
+        self.observer.swarm.cache.invalidate_all()
+        world, resolved = self.observer.observe()
+        holds = [Hold(secret=n, reason=Reason.SWARM_REFUSED, message=refusals[n]) for n in refusals]
+        return world, replace(resolved, holds=(*holds, *resolved.holds))
 
     def _finish_cycle_as_leader(self, cycle: PlannedCycle, *, vault: bool) -> CycleResult:
         """Finish a cycle in which this bridge leads."""
@@ -338,7 +362,6 @@ class Reconciler:
             self._applier.update_label_copies(world.swarm, self._must_not_act)
             self._applier.key_labeller.fill_in(cycle.resolved.desired, world, self._must_not_act)
             self._applier.shared_values.update(cycle.resolved.desired, world, self._must_not_act)
-            self._applier.field_names = FieldNames(cycle.resolved.desired, world.swarm)
             outcomes = self._applier.apply(due, self._must_not_act)
             self.observer.invalidate_cache_after_actions(outcomes)
             self._copy_new_labels_at_once(outcomes)

@@ -239,6 +239,7 @@ class VaultRequestHandler:
             by=f"{VAULT_OPERATOR_PREFIX}{path} v{number}" + (f" ({writer})" if writer else ""),
             written=created,
             read_versions=partial(read_kv_version_metadata, self._wiring.vault),
+            vault=self._wiring.vault,
         )
         operator = OperatorForVaultRequests(
             self._wiring.swarm, self._desired, view, origin, self._clock

@@ -11,7 +11,11 @@ from dataclasses import replace
 from bridge.config import Configuration
 from bridge.decide.commands.requested_version import rotation_path_of
 from bridge.decide.credentials.lifetimes import former_roles_to_read
-from bridge.decide.inputs.resolve import ResolvedConfiguration, resolve_trees_and_labels
+from bridge.decide.inputs.resolve import (
+    ResolvedConfiguration,
+    resolve_to_whole_paths,
+    with_fields_as_secrets,
+)
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY, seconds_to_wait_for_unread_paths
 from bridge.loop.wiring import Wiring
 from bridge.model.cycle.actions import (
@@ -28,11 +32,13 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import NOT_READ_YET, VaultView
 from bridge.model.versions.source import Source
 from bridge.observe.swarm.watcher import SwarmWatcher
+from bridge.observe.vault.fields import READ_SECONDS, FieldReader
 from bridge.observe.vault.leases import REQUESTS_PER_LOOKUP, LeaseLookups
 from bridge.observe.vault.schedule import LOOKUP_SHARE_OF_RPS
 from bridge.observe.vault.watcher import VaultWatcher
 from bridge.observe.verifier import Verifier
 from bridge.runtime.clock import Clock
+from bridge.sources.kv.digests import ValueDigests
 
 CONFIRM_TIMEOUT = 2.0
 """Most seconds that an update waits for Vault to confirm that its version still exists."""
@@ -54,7 +60,9 @@ class Observer:
         swarm: Reads the swarm.
     """
 
-    def __init__(self, configuration: Configuration, wiring: Wiring, clock: Clock) -> None:
+    def __init__(
+        self, configuration: Configuration, wiring: Wiring, clock: Clock, digests: ValueDigests
+    ) -> None:
         settings = configuration.settings
         self._configured = self._desired = configuration.desired
         self._vault = wiring.vault
@@ -72,6 +80,7 @@ class Observer:
             clock,
         )
         self._view = self._watcher.view()
+        self._fields = FieldReader(self._vault, self._desired, digests, clock)
         self._former_roles: tuple[Source, ...] = ()
         self._verifier = Verifier()
         self._rechecks = wiring.rechecks
@@ -119,7 +128,7 @@ class Observer:
             refresh: The paths and roles that must be read again first.
         """
         view = self._watcher.vault_snapshot(timeout, refresh)
-        return replace(view, generations=self._view.generations) if view else None
+        return view and replace(self._fields.described(view), generations=self._view.generations)
 
     @property
     def next_read_at(self) -> float:
@@ -129,6 +138,7 @@ class Observer:
         tasks_due = self.swarm.cache.next_poll_at + self._clock.boot_offset
         return min(
             leases_due,
+            self._fields.next_read_at,
             tasks_due,
             float("inf") if vault_due is None else vault_due + self._clock.boot_offset,
         )
@@ -157,7 +167,9 @@ class Observer:
         if outdated := [s for s in requested if not vault or view.result_for(s) == NOT_READ_YET]:
             self._watcher.read_again(outdated, CONFIRM_TIMEOUT)
             view = self._watcher.view()
-        view, resolved = self._update_watched_sources(World(view, swarm))
+        view, resolved = self._update_watched_sources(
+            World(view, swarm), float("inf") if vault else READ_SECONDS
+        )
         now = self._clock()
         if answers_trigger:
             sources = self._watcher.take_sources_read_for_trigger()
@@ -213,7 +225,7 @@ class Observer:
             return set()
         sources = set()
         for secret in self._desired.secrets:
-            if not names.isdisjoint(("", secret.name)):
+            if not names.isdisjoint(("", secret.name, secret.field_of)):
                 sources |= {secret.source, rotation_path_of(secret) or secret.source}
         self._watcher.retry_within(0.0)  # Vault may have just been unsealed
         return sources
@@ -229,6 +241,8 @@ class Observer:
         timeout = min(CONFIRM_TIMEOUT + len(sources) / self._max_rps, MAX_CONFIRM_TIMEOUT)
         self._watcher.read_again(sources, timeout, delay=delay)
         view = self._watcher.view()
+        self._fields.read(self._desired.secrets, view, world.swarm)
+        view = self._fields.described(view)
         changed = {
             source: view.result_for(source)
             for source in sources
@@ -238,17 +252,22 @@ class Observer:
             return world
         return replace(world, vault=replace(world.vault, paths={**world.vault.paths, **changed}))
 
-    def _update_watched_sources(self, world: World) -> tuple[VaultView, ResolvedConfiguration]:
+    def _update_watched_sources(
+        self, world: World, seconds: float
+    ) -> tuple[VaultView, ResolvedConfiguration]:
         """Update the set of Vault paths and roles that are polled.
 
         The set changes with the paths of trees, and with the roles that are no longer configured
         but whose credentials still exist. With background threads, answers for new paths arrive
         later and wake the loop.
 
+        Args:
+            seconds: For how long it may read the fields of paths with ``files: all``.
+
         Returns:
             The view of Vault, and the configuration with trees and labels expanded into secrets.
         """
-        view, resolved = world.vault, resolve_trees_and_labels(self._configured, world)
+        view, resolved = world.vault, resolve_to_whole_paths(self._configured, world)
         roles = former_roles_to_read(resolved.desired, world.swarm, self._vault.namespace)
         roles_changed = roles != self._former_roles
         self._former_roles = roles
@@ -260,7 +279,11 @@ class Observer:
             if lacks_answers or roles_changed:
                 self._watcher.resume(self._stopping)
                 view = self._watcher.view()
-                resolved = resolve_trees_and_labels(self._configured, replace(world, vault=view))
+                resolved = resolve_to_whole_paths(self._configured, replace(world, vault=view))
+        if resolved.desired.has_entry_with_every_field:
+            self._fields.read(resolved.desired.secrets, view, world.swarm, seconds)
+            view = self._fields.described(view)
+            resolved = with_fields_as_secrets(resolved, replace(world, vault=view))
         self._desired = resolved.desired
         return view.with_former_roles(roles), resolved
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.cycle import decide
+from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
 from bridge.decide.inputs.trees import expand_trees
 from bridge.decide.preview.forecast import forecast_changes
 from bridge.decide.versions.adoption import (
@@ -107,14 +108,19 @@ def adoptable_secrets(
     Args:
         names: The names to look for; if empty, all names of hand-made Docker secrets.
     """
-    configured = {secret.name: secret for secret in desired.secrets}
+    # Of `files: all`, only a field that is mirrored can have a hand-made version.
+    fields = (s for s in with_mirrored_tree_secrets(desired, view).secrets if s.field_of)
+    whole = (secret for secret in desired.secrets if not secret.content.every_field)
+    configured = {secret.name: secret for secret in (*whole, *fields)}
     if not desired.trees:
         return configured
     lists = read_vault_view(vault, ReadUnits([tree.folder for tree in desired.trees]), now)
     hand_made = (s for s in view.secrets if view.may_be_adopted(s.id, desired.instance))
     wanted = set(names) or {name for s in hand_made for name in hand_made_base_names(s.name)}
     grown = expand_trees(desired, World(lists, view), wanted)
-    return configured | {secret.name: secret for secret in grown.secrets}
+    return configured | {
+        secret.name: secret for secret in grown.secrets if not secret.content.every_field
+    }
 
 
 def compare_with_vault(

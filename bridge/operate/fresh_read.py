@@ -12,6 +12,7 @@ from dataclasses import replace
 from functools import partial
 
 from bridge.apply.contents import has_content
+from bridge.apply.version_reader import ReadVersion, version_reader
 from bridge.config import Configuration
 from bridge.decide.commands.requested_version import rotation_path_of
 from bridge.decide.inputs.inferred import resolve_without_vault
@@ -36,7 +37,7 @@ from bridge.model.stored.state_size import StateConfigFull, shortened
 from bridge.model.stored.vault_reads import READ, VaultRead, VaultReadAnswer
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds, timestamp
-from bridge.model.versions.documents import KvDocument, Unreadable
+from bridge.model.versions.documents import KvDocument, PathFields, Unreadable
 from bridge.model.versions.names import state_config_name
 from bridge.model.versions.source import Identity, Source
 from bridge.observe.swarm.read import read_swarm_view
@@ -44,7 +45,6 @@ from bridge.observe.vault.requests import read_kv_version_metadata
 from bridge.servers.label_writes import update_state_config_if_exists
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.sources.kinds import kind_of
 
 TIMEOUT = 15.0
 """Seconds that a command waits for the leader. An incident must not wait for one that is stuck."""
@@ -172,6 +172,7 @@ def mark_if_writes_repeat_current_value(
 
     After a wrong value and a patch of another field, `rollback` must go back before both.
     """
+    fresh = _with_repeated_fields(fresh, names, desired, view, vault, swarm)
     secret = next((each for each in desired.secrets if [each.name] == list(names)), None)
     if secret is None:
         return fresh
@@ -183,7 +184,7 @@ def mark_if_writes_repeat_current_value(
         return fresh
     try:
         is_unchanged = all(
-            _write_has_same_bytes_as_version(write, current, secret, vault, swarm)
+            _write_has_same_bytes_as_version(write, current, secret, version_reader(vault), swarm)
             for write in writes
         )
     except ContentRefused, VaultRefused:
@@ -193,11 +194,40 @@ def mark_if_writes_repeat_current_value(
     return replace(fresh, is_unchanged=is_unchanged)
 
 
+def _with_repeated_fields(
+    fresh: VaultReadAnswer,
+    names: Sequence[str],
+    desired: Desired,
+    view: SwarmView,
+    vault: Vault,
+    swarm: Swarm,
+) -> VaultReadAnswer:
+    """Add which fields of ``files: all`` the current version of their path has left as they are."""
+    documents, read = dict(fresh.documents), version_reader(vault)
+    for secret in (each for each in desired.secrets if each.field_of and each.name in names):
+        document = documents.get(secret.source)
+        versions = view.versions_of(desired.instance, secret.name)
+        try:
+            for write in unmirrored_vault_versions(document, versions)[:1]:
+                if document and _write_has_same_bytes_as_version(
+                    write, versions[0], secret, read, swarm
+                ):
+                    known = document.fields or PathFields()
+                    known = replace(known, repeated=known.repeated | {versions[0].id})
+                    documents[secret.source] = replace(document, fields=known)
+        except ContentRefused, VaultRefused:
+            continue
+        except VaultError, SwarmError:
+            return VaultReadAnswer(
+                error="its latest write could not be compared", began=fresh.began
+            )
+    return replace(fresh, documents=documents)
+
+
 def _write_has_same_bytes_as_version(
-    write: Identity, version: SecretVersion, secret: DesiredSecret, vault: Vault, swarm: Swarm
+    write: Identity, version: SecretVersion, secret: DesiredSecret, read: ReadVersion, swarm: Swarm
 ) -> bool:
-    stored = kind_of(write.source).read_version(vault, write)
-    fields, _ = split_content_and_lease(stored or {}, secret.content)
+    fields, _ = split_content_and_lease(read(write) or {}, secret.content)
     return has_content(swarm, version.available_files, render_files(fields, secret.content))
 
 

@@ -26,9 +26,13 @@ from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
-from bridge.operate.fresh_read import read_vault_paths_of_secrets
+from bridge.operate.fresh_read import (
+    mark_if_writes_repeat_current_value,
+    read_vault_paths_of_secrets,
+)
 from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -39,11 +43,13 @@ class RequestOrigin:
         by: The name for labels and evidence.
         written: Vault's ``created_time`` of the request.
         read_versions: Reads a KV path's metadata now. Raises ``VaultError``.
+        vault: Reads the fields of ``files: all``, to see which of them a write has changed.
     """
 
     by: str
     written: str
     read_versions: Callable[[Source], KvDocument]
+    vault: Vault | None = None
 
 
 @dataclass(slots=True)
@@ -84,7 +90,8 @@ class OperatorForVaultRequests(Operator):
     def parse_request(self, fields: dict[str, object]) -> VaultRequest:
         """Parse a version's fields. Raises ``BadRequest``."""
         names = {secret.name for secret in self._desired_secrets(self._view)}
-        names.update(version.secret for version in self._versions_of_this_instance(""))
+        for version in self._versions_of_this_instance(""):
+            names.update((version.secret, version.field_of or version.secret))
         return parse_request(fields, sorted(names))
 
     def carry_out(self, request: VaultRequest) -> str:
@@ -114,14 +121,19 @@ class OperatorForVaultRequests(Operator):
 
     def _versions_of_this_instance(self, name: str) -> list[SecretVersion]:
         own = (v for v in self._view.versions if v.instance == self._desired.instance)
-        return [version for version in own if name in ("", version.secret)]
+        return [version for version in own if name in ("", version.secret, version.field_of)]
 
     # --- overrides of `Operator`: the version that an approval reaches ---------------------------
 
     def _read_vault_paths(self, secrets: Sequence[str]) -> VaultReadAnswer:
         desired = resolve_without_vault(self._desired, self._view)
-        return read_vault_paths_of_secrets(
+        fresh = read_vault_paths_of_secrets(
             desired, secrets, self._origin.read_versions, self._clock
+        )
+        if self._origin.vault is None or not any(secret.field_of for secret in desired.secrets):
+            return fresh
+        return mark_if_writes_repeat_current_value(
+            fresh, secrets, desired, self._view, self._origin.vault, self._swarm
         )
 
     def _build_approvals(

@@ -7,7 +7,8 @@ the present state rules out is refused at once. The running bridge decides the r
 
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any
 
 from bridge import encode
@@ -58,7 +59,6 @@ from bridge.model.stored.requests import (
     Pause,
     RequestCommand,
     pause_label,
-    pause_of,
     resumed_label,
 )
 from bridge.model.stored.secret_version import SecretVersion
@@ -71,6 +71,7 @@ from bridge.model.text.times import exact_timestamp, parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Identity, InvalidatedBy, Source
 from bridge.observe.swarm.read import read_swarm_view
+from bridge.operate.fields import rollback_targets_of_fields
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.rollback import (
     choose_rollback_target,
@@ -115,6 +116,17 @@ class ReasonTooLong(BridgeError):
     exit_code = Exit.USAGE
 
 
+@dataclass(kw_only=True, slots=True)
+class _Batch:
+    """One command for several fields: what it has read for all, and what it is to write."""
+
+    view: SwarmView
+    fresh: VaultReadAnswer
+    names: Collection[str]
+    put: dict[str, str] = field(default_factory=dict)
+    drop: list[str] = field(default_factory=list)
+
+
 class Operator:
     """Writes operators' requests. Each public method returns the text to print.
 
@@ -145,6 +157,7 @@ class Operator:
         self._by = shortened(by, _MAX_ACCOUNT)
         self._clock = clock or Clock()
         self._read_began = 0.0
+        self._batch: _Batch | None = None
         self.has_requested = False
         self.expected: list[ExpectedVersion] = []
 
@@ -155,7 +168,7 @@ class Operator:
         long is cut, not refused: an incident must not wait for a second attempt.
         """
         view = self._read_swarm()
-        if name:
+        if name and not self._fields_of(name, view):
             self._versions_of_secret(view, name)
         resume_command = self._spelling.command("resume", name)
         before = view.pauses.get(name)
@@ -179,15 +192,13 @@ class Operator:
         """Lift a pause, or else undo a rollback; without a name, for all secrets."""
         view = self._read_swarm()
         names = [name] if name else [secret.name for secret in self._desired_secrets(view)]
+        names = self._fields_of(name, view) or names
         if not names:  # the rest of the configuration cannot be read
             names = sorted(
                 {m.secret for m in view.versions if m.instance == self._desired.instance}
             )
-        if name and name not in view.pauses and (pause := view.pauses.get("")):
-            raise RequestRefused(
-                f"{name} alone cannot be resumed, since all secrets are {encode.line(pause.text)}",
-                hint=f"{self._spelling.command('resume')} resumes all",
-            )
+        if name and name not in view.pauses:
+            self._refuse_if_paused_with_others(name, view)
         request = self._build_request(RequestCommand.RESUME, why)
         by_secret = {n: self._versions_of_secret(view, n) for n in names}
         effect = resume_effect(name, request, by_secret, view, spelling=self._spelling)
@@ -202,6 +213,16 @@ class Operator:
             put, [*map(pause_label, effect.pauses), *map(resumed_label, outdated)]
         )
         return self._format_reply(*effect.said) if effect.released else "\n".join(effect.said)
+
+    def _refuse_if_paused_with_others(self, name: str, view: SwarmView) -> None:
+        whole = view.paused_as(name)
+        if whole is not None:
+            others = f"all fields of {whole}" if whole else "all secrets"
+            paused = encode.line(view.pauses[whole].text)
+            raise RequestRefused(
+                f"{name} alone cannot be resumed, since {others} are {paused}",
+                hint=f"{self._spelling.command('resume', whole)} resumes all",
+            )
 
     def adopt(
         self,
@@ -259,6 +280,12 @@ class Operator:
             RequestRefused: There is no such version in the swarm, or none is usable.
         """
         view, fresh = self._read_vault_then_swarm(name)
+        roll_back = self._roll_back_fields if self._fields_of(name, view) else self._roll_back_one
+        return roll_back(name, to, why, view, fresh)
+
+    def _roll_back_one(
+        self, name: str, to: int | str | None, why: str, view: SwarmView, fresh: VaultReadAnswer
+    ) -> str:
         versions = self._versions_of_secret(view, name)
         path = _kv_path(versions)
         document = fresh.documents.get(path) if path else None
@@ -297,6 +324,17 @@ class Operator:
         lines += self._warnings_of_held_services(name, view)
         return self._submit_rollback(request, target, view, lines)
 
+    def _roll_back_fields(
+        self, name: str, to: int | str | None, why: str, view: SwarmView, fresh: VaultReadAnswer
+    ) -> str:
+        by_field = {f: self._versions_of_secret(view, f) for f in self._fields_of(name, view)}
+        document = next(iter(fresh.documents.values()), None)
+        targets = rollback_targets_of_fields(name, to, by_field, document)
+        batch = _Batch(view=view, fresh=fresh, names=targets)
+        return self._for_each(
+            batch, lambda each: self._roll_back_one(each, targets[each], why, view, fresh)
+        )
+
     def _submit_rollback(
         self, request: OperatorRequest, target: SecretVersion, view: SwarmView, lines: list[str]
     ) -> str:
@@ -319,9 +357,9 @@ class Operator:
             f"The same write changed {name}, which is not rolled back. If the two work only"
             f" together, run `vault-bridge rollback {name}` too."
             for name in secrets_written_with(target, view)
-            if name not in requests
+            if name not in (*requests, *(self._batch.names if self._batch else ()))
         ]
-        self.expected = [
+        self.expected += [
             ExpectedVersion(secret=v.secret, version=v.identity.version, created=v.identity.created)
             for v in targets
         ]
@@ -349,7 +387,8 @@ class Operator:
                 away.
         """
         view = self._read_swarm()
-        by_secret = {each: self._versions_of_secret(view, each) for each in (name, *more)}
+        names = [each for given in (name, *more) for each in self._failed_fields_of(given, view)]
+        by_secret = {each: self._versions_of_secret(view, each) for each in names}
         together = tuple(sorted(by_secret)) if len(by_secret) > 1 else ()
         request = self._build_request(RequestCommand.RETRY, why, together=together)
         lines = []
@@ -367,6 +406,12 @@ class Operator:
             lines.append(message)
         return self._submit_requests(dict.fromkeys(by_secret, request), view, "\n".join(lines))
 
+    def _failed_fields_of(self, name: str, view: SwarmView) -> list[str]:
+        """Return the fields of a ``files: all`` that `retry` concerns; else just the name."""
+        fields = self._fields_of(name, view)
+        failed = [f for f in fields if describe_retry(f, self._versions_of_secret(view, f), view)]
+        return failed or fields[:1] or [name]
+
     def rotate(self, name: str, why: str, *, at_once: bool, first: bool) -> str:
         """Request a new generation of a leased credential.
 
@@ -381,12 +426,13 @@ class Operator:
         versions = self._versions_of_secret(view, name)
         secret = self._secret_named(name, view)
         _require_rotatable(name, secret, revoke=at_once or first)
-        pause = pause_of(view.pauses, name)
+        pause = view.pause_of(name)
         if first and pause:
             paused = encode.line(pause.text)
             message = f"{name} is {paused}: nothing would replace the revoked credential"
             raise RequestRefused(
-                message, hint=f"run {self._spelling.resume(name, view.pauses)} first"
+                message,
+                hint=f"run {self._spelling.command('resume', view.paused_as(name) or '')} first",
             )
         if first and view.has_lost_state_config(self._desired.instance):
             message = "the state config is gone: nothing would replace the revoked credential"
@@ -423,6 +469,9 @@ class Operator:
             RequestRefused: It is a leased credential, or no longer in the configuration.
         """
         view = self._read_swarm()
+        if fields := self._fields_of(name, view):
+            batch = _Batch(view=view, fresh=VaultReadAnswer(), names=fields)
+            return self._for_each(batch, lambda each: self.resync(each, why), or_none=True)
         versions = self._versions_of_secret(view, name)
         secret = self._secret_named(name, view)
         if secret is None:
@@ -457,6 +506,15 @@ class Operator:
                 name, all_waves=all_waves, outside_windows=outside_windows
             )
         view, fresh = self._read_vault_then_swarm(name)
+        if fields := self._fields_of(name, view):
+            approve = partial(
+                self.approve, why=why, all_waves=all_waves, outside_windows=outside_windows
+            )
+            # A field with a verdict comes first, since its refusal says most.
+            fields.sort(key=lambda each: each not in view.verdicts)
+            return self._for_each(
+                _Batch(view=view, fresh=fresh, names=fields), approve, or_none=True
+            )
         is_for_damage = is_plain and self._approves_damage(name, view, fresh)
         held, restarts = self._services_awaiting_restart(name, view, fresh, is_plain=is_plain)
         if is_plain and not (is_for_damage or restarts):
@@ -497,7 +555,7 @@ class Operator:
         ]
         if held:
             lines.append(_restart_message(name, approvals[name], held, self._spelling))
-        self.expected = [
+        self.expected += [
             ExpectedVersion(secret=n, version=approval.version, created=approval.created)
             for n, approval in approvals.items()
         ]
@@ -664,8 +722,12 @@ class Operator:
         if any(secret.name == name for secret in self._desired.secrets):
             raise RequestRefused(f"{name} is in the configuration: take it out there first")
         view = self._read_swarm()
+        if fields := self._fields_of(name, view):
+            batch = _Batch(view=view, fresh=VaultReadAnswer(), names=fields)
+            return self._for_each(batch, lambda each: self.forget(each, why))
         request = self._build_request(RequestCommand.FORGET, why)
-        afterwards = replace(view, operator_requests={**view.operator_requests, name: request})
+        forgotten = dict.fromkeys(self._batch.names if self._batch else [name], request)
+        afterwards = replace(view, operator_requests={**view.operator_requests, **forgotten})
         if self._secret_named(name, afterwards):
             raise RequestRefused(
                 f"services ask for {name} or refer to it: take it out of them first"
@@ -703,16 +765,51 @@ class Operator:
             return name  # saves a read of the swarm
         return resolve_without_vault(self._desired, self._read_swarm()).secret_called(name)
 
+    # --- secrets with `files: all` ---------------------------------------------------------------
+
+    def fields_of(self, name: str) -> list[str]:
+        """Return the secrets of the fields of a ``files: all``; none for any other name."""
+        return self._fields_of(name, self._read_swarm()) if name else []
+
+    def _fields_of(self, name: str, view: SwarmView) -> list[str]:
+        mirrored = {v.secret for v in view.versions_of_fields(self._desired.instance, name)}
+        if not (mirrored and view.verdicts):
+            return sorted(mirrored)
+        return sorted(mirrored.union(resolve_without_vault(self._desired, view).fields_of(name)))
+
+    def _for_each(self, batch: _Batch, run: Callable[[str], str], *, or_none: bool = False) -> str:
+        """Run a command for several fields, in one write: no cycle may see half of a unit.
+
+        Args:
+            or_none: Whether it is enough that some field does not refuse it.
+        """
+        replies, refusals, self._batch = [], [], batch
+        try:
+            for name in batch.names:
+                try:
+                    replies += run(name).splitlines()
+                except RequestRefused as refusal:
+                    refusals.append(refusal)
+        finally:
+            self._batch = None
+        if refusals and not (or_none and replies):
+            raise refusals[0]
+        if batch.put or batch.drop:
+            self._write_state_labels(batch.put, batch.drop)
+        return "\n".join(reversed(dict.fromkeys(reversed(replies))))
+
     # --- the servers -----------------------------------------------------------------------------
 
     def _read_vault_then_swarm(self, name: str) -> tuple[SwarmView, VaultReadAnswer]:
         """Read the paths of one secret, or of all, and then the swarm."""
+        if self._batch:
+            return self._batch.view, self._batch.fresh
         self._read_began = self._clock()
         has_no_path = any(s.name == name and not rotation_path_of(s) for s in self._desired.secrets)
         if self._read_vault is None or has_no_path:
             return self._read_swarm(), VaultReadAnswer()
         names = (
-            [name]
+            self.fields_of(name) or [name]
             if name
             else [s.name for s in self._named_secret_or_all_in_use("", self._read_swarm())]
         )
@@ -733,6 +830,8 @@ class Operator:
         return [secret for secret in self._desired_secrets(view) if secret.services]
 
     def _read_swarm(self) -> SwarmView:
+        if self._batch:
+            return self._batch.view
         desired = self._desired
         return read_swarm_view(
             self._swarm, desired.instance, self._clock(), rollout=desired.rollout
@@ -797,12 +896,19 @@ class Operator:
         secrets takes its place: nobody knows which of them were paused.
         """
         if not view.has_lost_state_config(self._desired.instance):
-            self._write_state_labels(put, drop)
+            self._write_or_add_to_batch(put, drop)
             return ()
         # It is dated before the request, since only a later rollback overrides a pause.
         pause = Pause(timestamp(view.as_of), "the state config was lost", self._by)
-        self._write_state_labels({pause_label(""): pause.write()} | _LOST_AUDIT_HEAD | put, drop)
+        self._write_or_add_to_batch({pause_label(""): pause.write()} | _LOST_AUDIT_HEAD | put, drop)
         return (_PAUSED_AFTER_LOSS.format(resume=self._spelling.command("resume")),)
+
+    def _write_or_add_to_batch(self, put: dict[str, str], drop: list[str] | None) -> None:
+        if self._batch is None:
+            self._write_state_labels(put, drop)
+        else:
+            self._batch.put |= put
+            self._batch.drop += drop or []
 
     def _format_reply(self, *lines: str) -> str:
         """Join the lines to print, adding a note if no bridge is running."""
@@ -930,8 +1036,8 @@ def _approval_message(
         line += ", even if it looks damaged"
     if approval.outside_windows:
         line += ", even while the windows are closed"
-    if pause := pause_of(view.pauses, name):
-        resume = spelling.resume(name, view.pauses)
+    if pause := view.pause_of(name):
+        resume = spelling.command("resume", view.paused_as(name) or "")
         line += f". It is {encode.line(pause.text)}. No service is rolled before {resume}"
     return f"{line}."
 

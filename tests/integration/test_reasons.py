@@ -21,7 +21,7 @@ def test_each_error_has_its_own_reason_and_other_secrets_rotate(lab: Lab) -> Non
     lab.secret("missing", {"api": {}})
     lab.secret("mountless", {"api": {}}, kv={"mount": "nowhere", "path": "x"})
     lab.vault.write(lab.mount, "field", other=lab.canary())
-    lab.vault.write(lab.mount, "number", password=5)
+    lab.vault.write(lab.mount, "number", password=0.5)
     lab.vault.call("DELETE", f"{lab.mount}/data/gone")
     lab.vault.put(f"{lab.mount}/destroy/destroyed", versions=[1])
     lab.swarm.create_secret(lab.name("foreign_v1"), b"somebody else's")

@@ -13,7 +13,6 @@ import pytest
 
 from bridge.errors import AnswerLost, SwarmRefused
 from bridge.model.configuration.desired import Desired, FileFields, Retain
-from bridge.model.stored.requests import pause_of
 from bridge.model.versions.labels import UNUSED
 from bridge.observe.swarm.cache import FULL_READ_INTERVAL
 from bridge.operate.refusal import RequestRefused
@@ -121,7 +120,7 @@ class ManyGroups(Stack):
             is_rollback = any(v.id in before and v.quarantine_for(service_id) for v in own)
             is_rollback |= any(v.id in before and v.is_blocked_for(service_id) for v in own)
             if not is_rollback:
-                assert pause_of(view.pauses, version.secret) is None, version
+                assert view.pause_of(version.secret) is None, version
                 assert not version.is_quarantined_for_all, version
 
     def an_action_has_ended(self, outcome):

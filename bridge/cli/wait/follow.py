@@ -246,7 +246,15 @@ def _success_line(goal: WaitGoal, verdicts: Verdicts, waited: float) -> str:
     elif goal.current and not goal.is_request:
         sentences += sentences_on_fields(changes)
         sentences.append("Before you revoke a former value, wait with `--until unused`.")
-    return " ".join(sentences)
+    return " ".join((*sentences, *_warnings_of_earlier_writes(verdicts)))
+
+
+def _warnings_of_earlier_writes(verdicts: Verdicts) -> Iterator[str]:
+    late = {name for (_, name), verdict in verdicts.items() if verdict.is_late}
+    late.update(*(verdict.outcome.bystanders for verdict in verdicts.values() if verdict.outcome))
+    if late:
+        names = join_with_and(sorted(late))
+        yield f"An earlier write to {names} is not confirmed: revoke nothing of that."
 
 
 def _changes(goal: WaitGoal, verdicts: Verdicts) -> FieldChanges:

@@ -42,7 +42,6 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias, alias_labels, former_aliases_label
 from bridge.model.stored.marks import QuarantineCause
-from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.releases import failed_release
 from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS, Service, ServiceMode
@@ -261,7 +260,7 @@ class _AliasSwitch:
         if self._aliases.urgent and (self._version.is_rollout_complete or is_first):
             return None
         name, context = self._target.secret.name, self._context
-        if pause := pause_of(self._swarm.pauses, name):
+        if pause := self._swarm.pause_of(name):
             return Hold(secret=name, reason=Reason.PAUSED, message=pause.text)
         opening = next_window_opening(context.rollout.windows, context.now)
         if opening is None or self._aliases.urgent or self._must_replace_alias_version_now():
@@ -428,6 +427,7 @@ class _AliasSwitch:
         action = SwitchAlias(
             secret=secret.name,
             version=version,
+            write=self._target.readable_write_of(version, self._context.vault, self._context.now),
             content=secret.content.for_files(version.as_stored_in_labels.files),
             removes=outdated,
             creates=created,

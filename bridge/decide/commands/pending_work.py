@@ -17,7 +17,7 @@ from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import ROTATION_DELAY_REASONS, Reason, State
-from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_of
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.vault.view import ALL_SECRETS, VaultErrors
@@ -110,7 +110,7 @@ def why_request_waits(
     if request is None:
         return ""
     # No credential is issued while its secret is paused.
-    if request.do == RequestCommand.ROTATE and pause_of(swarm.pauses, name):
+    if request.do == RequestCommand.ROTATE and swarm.pause_of(name):
         return why_next_credential_waits(name, swarm, plan)
     # Versions are removed only once nothing needs them.
     if request.do == RequestCommand.FORGET:
@@ -131,9 +131,10 @@ def why_request_waits(
 
 def why_next_credential_waits(name: str, swarm: SwarmView, plan: Plan) -> str:
     """Return why a secret's next credential is not issued yet; empty if nothing holds it."""
-    pause = pause_of(swarm.pauses, name)
+    pause = swarm.pause_of(name)
     if pause:
-        return f"{pause.text}; {RequestChannel.SHELL.resume(name, swarm.pauses)} lifts the pause"
+        resume = RequestChannel.SHELL.command("resume", swarm.paused_as(name) or "")
+        return f"{pause.text}; {resume} lifts the pause"
     holds = (h for h in plan.holds if h.secret == name and h.reason in ROTATION_DELAY_REASONS)
     return next((hold.message for hold in holds if not hold.service), "")
 

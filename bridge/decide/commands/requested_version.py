@@ -20,6 +20,7 @@ from bridge.decide.versions.approvals import (
     is_damage_approved,
     is_newer_than_mirrored,
 )
+from bridge.decide.versions.field_writes import deletion_in_vault
 from bridge.decide.versions.late_writes import rollback_requested_after_write
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.cycle.plan import Plan
@@ -52,7 +53,7 @@ def with_latest_vault_deletions(
         return list(versions)  # the leader confirms a missing path with a second read
     updated = []
     for version in versions:
-        deletion = version.identity.source.deletion_of(document, version.identity, now)
+        deletion = deletion_in_vault(version, versions, document, now)
         if deletion is None or version.deletion == Deletion.DESTROYED:
             updated.append(version)
         else:
@@ -117,6 +118,8 @@ class ApprovalRequest:
         self, secret: DesiredSecret, versions: Sequence[SecretVersion], document: KvDocument
     ) -> Approval | ApprovalRefusal | None:
         _, current = secret.source.current(document, self.swarm.as_of)
+        if versions and document.repeats(versions[0].id):
+            current = versions[0].identity
         held = failed_precheck(secret.name, self.swarm)
         is_resync_held = held and held.identity == current
         is_mirrored = not is_resync_held and any(each.identity == current for each in versions)

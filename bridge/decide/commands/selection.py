@@ -47,13 +47,17 @@ class SecretSelection:
     def _secrets_called(self, name: str, plan: Plan) -> list[str]:
         """Return the secrets that a name may stand for.
 
-        A field of ``files: all`` is unknown until it is mirrored, so any such secret counts whose
-        name it begins with.
+        A secret with ``files: all`` stands for its fields. So does a name that begins like theirs,
+        since it may be that of a field which is yet to be read.
         """
         known = [condition.name for condition in plan.conditions]
+        if fields := [c.name for c in plan.conditions if c.delivery.field_of == name]:
+            return fields + [name] * (name in known)
         if secrets := [s for s in (name, self.desired.secret_called(name)) if s in known]:
             return secrets
-        return [s for s in known if name.startswith(f"{s}_") and self._has_every_field(s)] or [name]
+        paths = {c.name: c.delivery.field_of or c.name for c in plan.conditions}
+        alike = [s for s, path in paths.items() if name.startswith(f"{path}_")]
+        return [secret for secret in alike if self._has_every_field(paths[secret])] or [name]
 
     def _has_every_field(self, name: str) -> bool:
         entries = [secret for secret in self.desired.secrets if secret.name == name]
@@ -83,7 +87,8 @@ class SecretSelection:
             secrets = self._secrets_called(name, plan)
             if name not in secrets and pending.isdisjoint(secrets):
                 resolved = resolve_trees_and_labels(self.desired, world).desired
-                names += [name] if resolved.secret_called(name) == name else []
+                is_known = resolved.secret_called(name) != name or resolved.fields_of(name)
+                names += [] if is_known else [name]
         if not names:
             return []
         expanded_trees = expand_trees(self.desired, world, ())
@@ -127,7 +132,7 @@ class SecretSelection:
         """
         desired = resolve_without_vault(self.desired, swarm)
         # A name that is not known yet may be that of a new field, which has no alias.
-        called = {desired.secret_called(name) for name in self.names}
+        called = {s for n in self.names for s in desired.fields_of(n) or [desired.secret_called(n)]}
         if not called <= {secret.name for secret in desired.secrets}:
             return plan
         aliased = set()

@@ -225,13 +225,14 @@ def _pauses_and_rollbacks_undone_by(
     """
     if request.command not in ("resume", "retry"):
         return
+    names = {request.secret, *(version.secret for version in versions)}
     for name, pause in swarm.pauses.items():
-        lifts = request.command == "resume" and request.secret in ("", name)
+        lifts = request.command == "resume" and (name in names or not request.secret)
         if lifts and not pause.by.startswith(VAULT_OPERATOR_PREFIX):
             yield "pause", pause.at
     for name, pending in swarm.operator_requests.items():
         if (
-            request.secret in ("", name)
+            (name in names or not request.secret)
             and pending.do == RequestCommand.ROLLBACK
             and not pending.refused
         ):

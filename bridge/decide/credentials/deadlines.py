@@ -28,7 +28,6 @@ from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.cycle.findings import StatusFinding
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import VAULT_UNAVAILABLE, EffectOfExpiry, Owner, Reason, State
-from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import group_by_key
@@ -244,7 +243,7 @@ class _ReplacementForecast:
         - An earlier attempt to create the next version was refused.
         """
         swarm = self._context.swarm
-        if pause := pause_of(swarm.pauses, name):
+        if pause := swarm.pause_of(name):
             return ReplacementObstacle(pause.text, Reason.PAUSED)
         if self._context.is_state_config_lost:
             return ReplacementObstacle(STATE_LOST_MESSAGE, Reason.STATE_LOST)
@@ -303,7 +302,6 @@ def _renamed_secret_names(context: Context) -> dict[tuple[str, str], str]:
                 removed,
                 named=secret.content.by_file,
                 former_names=secret.former_names,
-                every_field=secret.content.every_field,
                 owners=context.hand_made_name_owners,
             )
             for reference in files.references:

@@ -53,7 +53,6 @@ from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import CredentialStep
 from bridge.model.cycle.conditions import Hold, LeaseCondition
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.documents import Life
 from bridge.model.versions.labels import DEAD
@@ -342,7 +341,7 @@ def _next_step_announcing_rotation(
     A pause of the secret delays that time. A closed rollout window delays it too, but only until
     the credential in use is about to expire.
     """
-    if due_at <= context.now and pause_of(context.swarm.pauses, generation.stored.secret):
+    if due_at <= context.now and context.swarm.pause_of(generation.stored.secret):
         return NextStep("a new credential is issued after the pause")
     at = max(due_at, context.now)
     at = due.delayed_by_windows_until(context.rollout.windows, at) or at

@@ -57,7 +57,7 @@ from bridge.model.configuration.window import next_window_opening
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.requests import Pause, RequestCommand, pause_of
+from bridge.model.stored.requests import Pause, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS
 from bridge.model.swarm.view import SwarmView
@@ -126,7 +126,7 @@ def with_new_credential_or_hold(
 def _decide_whether_to_issue(
     target: SecretTarget, generations: Sequence[Generation], context: Context
 ) -> IssueDecision:
-    pause = pause_of(context.swarm.pauses, target.secret.name)
+    pause = context.swarm.pause_of(target.secret.name)
     if pause and not target.all_versions:
         return Hold(secret=target.secret.name, reason=Reason.PAUSED, message=pause.text)
     if pause and not generations:
@@ -340,7 +340,7 @@ def with_rotations_batched(
         if not secret.leased or target.create or target.hold:
             continue
         shares_update = any(mapping.service in updated_services for mapping in secret.services)
-        if not shares_update or pause_of(context.swarm.pauses, secret.name):
+        if not shares_update or context.swarm.pause_of(secret.name):
             continue
         own = generations[secret.name]
         due = rotation_schedule_of(target, own, context)

@@ -7,7 +7,7 @@ the swarm answers most of a command's questions about Vault, without a login.
 from collections.abc import Mapping
 from dataclasses import replace
 
-from bridge.decide.inputs.fields import with_fields_of_entries
+from bridge.decide.inputs.fields import expand_fields
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.inputs.trees import expand_trees
 from bridge.model.configuration.desired import Desired
@@ -111,10 +111,10 @@ def resolve_without_vault(configured: Desired, swarm: SwarmView) -> Desired:
 
 def with_mirrored_tree_secrets(configured: Desired, swarm: SwarmView) -> Desired:
     """Return the configuration plus every already mirrored secret of its trees, even if unused."""
-    configured = with_fields_of_entries(configured, swarm)
-    names = {v.secret for v in swarm.versions if v.instance == configured.instance}
-    expanded_trees = expand_trees(configured, World(_empty_vault_view(swarm.as_of), swarm), names)
-    return replace(configured, secrets=(*configured.secrets, *expanded_trees.secrets))
+    names = {v.field_of or v.secret for v in swarm.versions if v.instance == configured.instance}
+    world = World(_empty_vault_view(swarm.as_of), swarm)
+    secrets = (*configured.secrets, *expand_trees(configured, world, names).secrets)
+    return expand_fields(replace(configured, secrets=secrets), world)[0]
 
 
 def _empty_vault_view(now: float) -> VaultView:

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator
 from collections.abc import Mapping as Map
 from dataclasses import dataclass, replace
 
-from bridge.decide.inputs.fields import with_fields_of_entries, with_mirrored_fields
+from bridge.decide.inputs.fields import awaits_conversion, expand_fields
 from bridge.decide.inputs.trees import ExpandedTrees, expand_trees
 from bridge.model.configuration.desired import (
     AskedBy,
@@ -44,16 +44,19 @@ class ResolvedConfiguration:
         desired: The configuration with those additions.
         holds: A hold for each label, tree or path that could not be turned into a secret.
         watched: The trees' deleted and refused paths, see ``ExpandedTrees``.
+        unconverted: The secrets with ``files: all`` whose versions still store several files.
     """
 
     desired: Desired
     holds: tuple[Hold, ...] = ()
     watched: tuple[Source, ...] = ()
+    unconverted: tuple[DesiredSecret, ...] = ()
 
     @property
     def sources(self) -> tuple[Source, ...]:
         """All sources to read from Vault, without duplicates."""
-        return tuple(dict.fromkeys((*self.desired.sources, *self.watched)))
+        unconverted = (secret.source for secret in self.unconverted)
+        return tuple(dict.fromkeys((*self.desired.sources, *self.watched, *unconverted)))
 
 
 def ensure_resolved(
@@ -76,9 +79,23 @@ def resolve_trees_and_labels(configured: Desired, world: World) -> ResolvedConfi
     """Return the configuration plus its trees' secrets, and the services that request a secret.
 
     A service requests a secret with a label. The trees' paths come from Vault's listings in
-    ``world``.
+    ``world``. Each field of a secret with ``files: all`` becomes a secret of its own.
     """
-    configured = with_fields_of_entries(configured, world.swarm)
+    return with_fields_as_secrets(resolve_to_whole_paths(configured, world), world)
+
+
+def with_fields_as_secrets(resolved: ResolvedConfiguration, world: World) -> ResolvedConfiguration:
+    """Return the result of ``resolve_to_whole_paths`` with a secret for each field of a path."""
+    if not resolved.desired.has_entry_with_every_field:
+        return resolved  # an idle cycle must not visit each secret
+    whole, instance = resolved.desired.secrets, resolved.desired.instance
+    unconverted = tuple(s for s in whole if awaits_conversion(s, instance, world.swarm))
+    desired, holds = expand_fields(resolved.desired, world)
+    return ResolvedConfiguration(desired, (*resolved.holds, *holds), resolved.watched, unconverted)
+
+
+def resolve_to_whole_paths(configured: Desired, world: World) -> ResolvedConfiguration:
+    """Like ``resolve_trees_and_labels``, but a secret with ``files: all`` stays one."""
     labelled = [service for service in world.swarm.services if service.secret_requests]
     if not (labelled or configured.trees):
         return ResolvedConfiguration(configured)
@@ -101,8 +118,7 @@ def resolve_trees_and_labels(configured: Desired, world: World) -> ResolvedConfi
         else:
             holds.append(result)
     for name, mappings in added.items():
-        secret = replace(secrets[name], services=(*secrets[name].services, *mappings))
-        secrets[name] = with_mirrored_fields(secret, configured.instance, world.swarm)
+        secrets[name] = replace(secrets[name], services=(*secrets[name].services, *mappings))
     desired = replace(configured, secrets=tuple(secrets.values()))
     return ResolvedConfiguration(desired, tuple(holds), expanded_trees.watched)
 
@@ -194,4 +210,6 @@ def _resolve_label_that_requests_secret(
     file = read_request_label(service.secret_requests[name])
     if isinstance(file, str):  # the label's value is invalid, and this is the error
         return replace(hold, message=f"{label}: {file}")
+    if secrets[name].content.every_field and file.target and not file.file:
+        return replace(hold, message=f"{label}: say with `file` which field gets that target")
     return Mapping(service.name, (file,), AskedBy.LABEL)

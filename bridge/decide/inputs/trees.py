@@ -13,7 +13,8 @@ and only they are read. The rules are:
    mirrored under a name keeps it; if none is, no path gets it. Each is held separately (I8).
 4. An entry in the configuration wins over a tree: for the same path, and for the names of the
    entry, its files and its aliases. Of two trees that give one path the same name, the first wins.
-   A mirrored field of ``files: all`` keeps its name too.
+   A mirrored field of ``files: all`` keeps its name too. A mirrored path that a service or an
+   alias has goes on rotating beside an entry with another name.
 5. If a tree exceeds ``max_secrets``, its mirrored paths still rotate, but no further path is
    mirrored. One hold reports that; unneeded paths get none, since there may be very many.
 6. An empty folder is only a warning, since a tree is set up before its first secret is written.
@@ -28,7 +29,7 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import chain
 
-from bridge.decide.inputs.fields import with_mirrored_fields
+from bridge.decide.inputs.fields import mirrored_fields
 from bridge.model.advice.step import Command, Step
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import PATH_PLACEHOLDER, Desired, DesiredSecret, Tree
@@ -125,7 +126,8 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
         listed=listed,
         entries={secret.name.lower() for secret in configured.secrets},
         sources={secret.source for secret in configured.secrets},
-        files={name.lower() for secret in configured.secrets for name in secret.names.values()},
+        files={name.lower() for secret in configured.secrets for name in secret.names.values()}
+        | mirrored_fields(configured.instance, world.swarm).keys(),
         aliases={name.lower() for secret in configured.secrets for _, name in secret.aliases},
     )
     needed = _spellings_by_lower_name((*requested, *resolver.names_in_use()))
@@ -139,15 +141,17 @@ def expand_trees(configured: Desired, world: World, requested: Collection[str]) 
     ):
         secret, hold = resolver.assign_name(lower, needed.get(lower, set()), kept.get(lower, set()))
         if secret:
-            secret = with_mirrored_fields(secret, configured.instance, world.swarm)
             secrets.append(secret)
-            # The name of a file begins with its secret's, so a rival path comes later in this loop.
-            resolver.files.update(name.lower() for name in secret.names.values())
         if hold:
             holds[hold.secret] = hold
             watched += hold.refused
         watched += resolver.deleted_paths(lower)
     return ExpandedTrees(tuple(secrets), holds, listed, trees, world.vault, watched=tuple(watched))
+
+
+def _name_of_path(version: SecretVersion) -> str:
+    """Return the name that a tree or an entry gives to the path of a version."""
+    return version.field_of or version.secret
 
 
 def _spellings_by_lower_name(names: Iterable[str]) -> Mapping[str, set[str]]:
@@ -189,10 +193,13 @@ _FORGET_FORMER_PATH = Step(
 
 
 def tree_that_provides_secret(name: str, source: Source, trees: Iterable[Tree]) -> Tree | None:
-    """Return the first tree that turns the KV path ``source`` into the secret ``name``; or None."""
+    """Return the first tree that turns a KV path, or a field of it, into the secret ``name``."""
     for tree in trees:
         path = tree.folder.path_of(source)
-        if path is not None and tree.includes(path) and tree.name_of(path) == name:
+        if path is None or not tree.includes(path):
+            continue
+        is_field = tree.content.every_field and name.startswith(f"{tree.name_of(path)}_")
+        if is_field or tree.name_of(path) == name:
             return tree
     return None
 
@@ -204,7 +211,8 @@ class _NameResolver:
     Attributes:
         entries: The names of the entries below ``secrets`` in the configuration, in lower case.
         sources: The sources of those entries.
-        files: The Docker names of all secrets' files so far, without ``_vN``, in lower case.
+        files: The Docker names of the entries' files and of mirrored fields, without ``_vN``, in
+            lower case.
         aliases: The names of the entries' aliases, in lower case.
     """
 
@@ -219,9 +227,7 @@ class _NameResolver:
 
     def names_in_use(self) -> Iterator[str]:
         """Return the names of the secrets in use that are not configured below ``secrets``."""
-        return (
-            version.secret for version in self._versions_of_trees(self.swarm.services_by_secret)
-        )
+        return map(_name_of_path, self._versions_of_trees(self.swarm.services_by_secret))
 
     def names_kept_without_service(self) -> Iterator[str]:
         """Yield the names of the trees' secrets that stay mirrored even if no service uses them.
@@ -236,14 +242,14 @@ class _NameResolver:
             keeps_all = tree.mirror_all and unlisted
             ids = self.swarm.version_by_id if keeps_all else self.swarm.version_ids_held_by_aliases
             for version in self._versions_of_trees(ids):
-                name, source = version.secret, version.identity.source
+                name, source = _name_of_path(version), version.identity.source
                 path = tree.folder.path_of(source)
-                by_leader = self.vault.unusable.get(name)
+                by_leader = self.vault.unusable.get(version.secret)
                 is_gone = by_leader is not None and by_leader.reason == Reason.UNMAPPED
                 if (
                     path is None
                     or is_gone
-                    or self.swarm.pending_request(RequestCommand.FORGET, name)
+                    or self.swarm.pending_request(RequestCommand.FORGET, version.secret)
                 ):
                     continue
                 claims = self.listed.claims.get(name.lower(), ())
@@ -254,7 +260,7 @@ class _NameResolver:
         """Yield this instance's versions with these ids, except those of entries."""
         for version in self.swarm.versions_among(ids):
             is_ours = version.instance == self.configured.instance
-            if is_ours and version.secret.lower() not in self.entries:
+            if is_ours and _name_of_path(version).lower() not in self.entries:
                 yield version
 
     def _folders_with_unknown_paths(self, tree: Tree) -> tuple[str, ...]:
@@ -363,11 +369,15 @@ class _NameResolver:
     def _path_already_mirrored_as(self, names: Iterable[str]) -> _PathWithSecretName | None:
         """Return the tree's path that is already mirrored under one of these names; or None."""
         for name in names:
-            for version in self.swarm.versions_of(self.configured.instance, name)[:1]:
+            key = self.configured.instance, name
+            for version in (self.swarm.versions_of_fields(*key) or self.swarm.versions_of(*key))[
+                :1
+            ]:
                 source = version.identity.source
-                if source in self.sources:
+                if source in self.sources and name.lower() in self.entries:
                     continue
-                if tree := tree_that_provides_secret(name, source, self.configured.trees):
+                tree = tree_that_provides_secret(name, source, self.configured.trees)
+                if tree and _name_of_path(version) == name:
                     return _PathWithSecretName(tree, name, source)
         return None
 

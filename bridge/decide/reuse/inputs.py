@@ -120,6 +120,9 @@ def _keys_changed_in_swarm(before: SwarmView, after: SwarmView) -> Iterator[Key]
     ):
         yield from map(secret_key, changed_keys(former_entries, entries))
 
+    for name in changed_keys(before.pauses, after.pauses):  # it may be that of a `files: all`
+        yield from (version.id for version in after.versions if name and version.field_of == name)
+
     # Sets of ids. The id of a Docker secret or service is its key.
     for former_ids, ids in (
         (before.standing_in, after.standing_in),

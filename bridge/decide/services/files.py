@@ -49,7 +49,7 @@ from bridge.model.advice.step import (
 )
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import FileFields
-from bridge.model.configuration.hand_made_names import match_file_names, may_replace_other_secret
+from bridge.model.configuration.hand_made_names import match_file_names
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile
@@ -150,7 +150,6 @@ def service_files_of(
     named: Collection[str] = ("",),
     former_names: Mapping[str, str] | None = None,
     owners: Container[str] = (),
-    every_field: bool = False,
 ) -> ServiceFiles:
     """Return a service's references to a secret, and the changes that the configuration asks for.
 
@@ -166,7 +165,6 @@ def service_files_of(
         former_names: Further names of hand-made Docker secrets that this secret replaces. Each is
             mapped to the key of the secret's ``files`` that replaces it.
         owners: The names of all entries' hand-made Docker secrets. Another entry's is not replaced.
-        every_field: Whether the secret has ``files: all``.
     """
     references = service.references_to(own)
     hold = _unknown_file_hold(service, name, files, named)
@@ -185,8 +183,8 @@ def service_files_of(
         if isinstance(ids, Hold):
             return ServiceFiles(references=references, hold=replace(ids, secret=name))
         ids |= _version_ids_of_renamed_secrets(service, entries, unmapped)
-        if ids and not may_replace_other_secret(file, files, every_field=every_field):
-            return ServiceFiles(references=references, hold=_field_hold(service, name, file, ids))
+        if ids and all(entry.is_by_chance for entry in entries):
+            return ServiceFiles(references=references, hold=_field_hold(service, name, ids))
         taken_over |= dict.fromkeys(ids, file)
     if taken_over:
         references = service.references_to(own | taken_over.keys())
@@ -509,12 +507,12 @@ def _choose_hand_made_secret_to_replace(
     return _service_file_hold(service, name, message)
 
 
-def _field_hold(service: Service, name: str, file: str, ids: Iterable[str]) -> Hold:
+def _field_hold(service: Service, name: str, ids: Iterable[str]) -> Hold:
     other = service.references_to(ids)[0].secret_name
-    message = f"the field {file!r} would replace the secret {other} in {service.name}"
+    message = f"the field of {name} would replace the secret {other} in {service.name}"
     steps = (
         Step("give the field another name"),
-        Step(f"ask for `file: {file}` in {service.name}'s entry", when=f"it is to replace {other}"),
+        Step(f"name it as `file` in {service.name}'s entry", when=f"it is to replace {other}"),
     )
     return replace(_service_file_hold(service, name, message, Reason.NOT_OWNED), steps=steps)
 

@@ -63,7 +63,7 @@ def with_advice_facts(condition: Condition, row: StatusRow, swarm: SwarmView) ->
     approvals = _futile_approve_commands(row, row.target, swarm)
     return replace(
         condition,
-        pause=next((name for name in ("", row.name) if name in swarm.pauses), None),
+        pause=swarm.paused_as(row.name),
         held_by=tuple(dict.fromkeys(hold.reason for _, hold in row.holds_on_failing_services())),
         futile_commands=_cached_frozenset(*_futile_commands(row.target, swarm), *sorted(approvals)),
         configured=_cached_frozenset(*settings_already_configured(row.target.secret)),
@@ -142,7 +142,7 @@ def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[Request
     elif former == _newest_version_in_use(versions, swarm):
         yield RequestCommand.ROLLBACK  # the newer version is held, or services have left it again
     # During a pause, ``resume`` lifts only that.
-    if "" in swarm.pauses or name in swarm.pauses or not is_rolled_back(versions, pending):
+    if swarm.pause_of(name) or not is_rolled_back(versions, pending):
         yield RequestCommand.RESUME
     if (
         not target.secret.leased

@@ -20,7 +20,7 @@ from bridge.model.cycle.findings import StatusFinding, failure_of, top_ranked
 from bridge.model.cycle.ranks import Rank
 from bridge.model.reasons import NOT_CONFIGURED, VAULT_UNAVAILABLE, Reason, ReasonFamily, State
 from bridge.model.stored.refusals import RefusedWrite
-from bridge.model.stored.requests import RequestCommand, pause_of
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.swarm.view import group_by_key
 
 _RANKS_OF_NON_BLOCKING_HOLDS = {
@@ -195,7 +195,7 @@ def _version_findings(row: StatusRow, context: Context) -> Iterator[StatusFindin
             yield hold.as_finding(Rank.FAILED_ON_REMOVED, State.DEGRADED)
 
     # These hold the next rollout, whether or not one is due.
-    if pause := pause_of(context.swarm.pauses, row.name):
+    if pause := context.swarm.pause_of(row.name):
         yield Hold(secret=row.name, reason=Reason.PAUSED, message=pause.text).as_finding(
             Rank.PAUSED
         )

@@ -164,7 +164,6 @@ def _is_handled_by_rollout(
         swarm,
         named=entry.content.by_file,
         former_names=entry.former_names,
-        every_field=entry.content.every_field,
     )
     return files.hold is not None or any(ref.secret_id == secret_id for ref in files.references)
 

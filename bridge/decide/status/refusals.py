@@ -229,12 +229,12 @@ def vault_errors_to_publish(targets: Sequence[SecretTarget], context: Context) -
 
     # So do the former secrets of trees.
     for name in islice(_secrets_deleted_from_trees(context), MAX_PUBLISHED_ERRORS - len(errors)):
-        errors.setdefault(name, Unreadable(Reason.UNMAPPED, "its path is deleted"))
+        errors.setdefault(name, Unreadable(Reason.UNMAPPED, "it is deleted in Vault"))
     return errors
 
 
 def _secrets_deleted_from_trees(context: Context) -> Iterator[str]:
-    """Yield the names of the secrets whose path was deleted from a tree.
+    """Yield the names of the secrets whose path was deleted from a tree, or field from a path.
 
     Commands such as `status` do not ask Vault, and would assume that these secrets still exist.
     A secret is included only if it has an alias, or if its tree mirrors all its paths.
@@ -242,7 +242,8 @@ def _secrets_deleted_from_trees(context: Context) -> Iterator[str]:
     swarm = context.swarm
     for name, versions in sorted(context.unconfigured_versions.items()):
         tree = tree_that_provides_secret(name, versions[0].identity.source, context.desired.trees)
-        if tree is None or swarm.pending_request(RequestCommand.FORGET, name):
-            continue
-        if tree.mirror_all or swarm.aliases_of(context.instance, name):
+        is_kept = tree and (tree.mirror_all or swarm.aliases_of(context.instance, name))
+        if versions[0].field_of or (
+            is_kept and not swarm.pending_request(RequestCommand.FORGET, name)
+        ):
             yield name

@@ -10,7 +10,7 @@ from bridge.model.stored.history import (
     VersionHistory,
     without_quarantines_from_adoption,
 )
-from bridge.model.stored.requests import RequestCommand, pause_of
+from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import (
@@ -47,7 +47,7 @@ def stored_notes_of(
 
 
 def _notes_on_whole_secret(name: str, swarm: SwarmView) -> Iterator[StoredNote]:
-    if pause := pause_of(swarm.pauses, name):
+    if pause := swarm.pause_of(name):
         scope = "all secrets" if "" in swarm.pauses else "this secret"
         yield StoredNote(
             f"{_operator(pause.by)}: pause of {scope}",

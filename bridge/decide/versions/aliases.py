@@ -350,7 +350,7 @@ def why_value_unavailable(
     document = context.vault.result_for(secret.source)
     if secret.leased or isinstance(document, Unreadable) or context.vault.inferred:
         return None
-    if version.identity not in secret.source.versions(document, context.now):
+    if not target.readable_write_of(version, context.vault, context.now):
         return f"Vault does not have the value of {name}"
     return None
 

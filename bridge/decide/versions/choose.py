@@ -21,6 +21,7 @@ from bridge.decide.versions.content_age import (
     with_earlier_content,
 )
 from bridge.decide.versions.databases import database_values
+from bridge.decide.versions.late_writes import with_failures_of
 from bridge.decide.versions.prechecks import with_prechecks
 from bridge.decide.versions.prune import orphaned_file_removals
 from bridge.decide.versions.target import SecretTarget, find_target
@@ -189,6 +190,7 @@ def _with_versions_to_compare(target: SecretTarget, context: Context) -> SecretT
     outgoing = tuple(v for v in proven if v.id in used_ids or v.id in unretired_ids)
     create = replace(
         create,
+        continued_rollback=with_failures_of(preceding, create.continued_rollback, readable),
         preceding=preceding,
         unmirrored=tuple(unmirrored),
         is_rotation_open=_is_last_rotation_unfinished(target, context),

@@ -7,6 +7,7 @@ the version that they return to, or why a version stays set aside after `resume`
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import chain
 
 from bridge.decide.versions.approvals import failed_precheck
@@ -22,7 +23,7 @@ from bridge.decide.versions.rollback_targets import requested_rollback_target
 from bridge.model.advice.spelling import RequestChannel
 from bridge.model.stored.history import VersionHistory
 from bridge.model.stored.marks import QuarantineCause
-from bridge.model.stored.requests import OperatorRequest, RequestCommand, pause_of
+from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.source import HAND_MADE_VERSION
@@ -48,13 +49,13 @@ def command_warnings(
     pending = swarm.operator_requests.get(name)
     for command in cancelled_commands(request, pending):
         yield f"This cancels `{command}` of {name}, which no bridge had carried out yet."
-    pause = pause_of(swarm.pauses, name)
+    pause = swarm.pause_of(name)
     if pause and request.do not in (
         RequestCommand.RESUME,
         RequestCommand.ROLLBACK,
         RequestCommand.FORGET,
     ):
-        resume = spelling.resume(name, swarm.pauses)
+        resume = spelling.command("resume", swarm.paused_as(name) or "")
         effect = (
             "No new credential is made"
             if request.do == RequestCommand.ROTATE
@@ -272,13 +273,14 @@ def resume_effect(
     quarantined = _describe_versions_unquarantined_by_resume(
         chain.from_iterable(by_secret[n] for n in rolled_back)
     )
-    paused = pause_of(swarm.pauses, name) if name else swarm.pauses
+    pauses = tuple(filter({name, *by_secret}.__contains__, swarm.pauses) if name else swarm.pauses)
+    paused = pauses or swarm.pause_of(name)
     state_is_lost = not swarm.has_state and any(by_secret.values())  # this holds like a pause
     if paused or state_is_lost:
         # Rollbacks stay in force: the operator may lift the pause just to let a rollback proceed.
         rollbacks = _remaining_rollback_messages(name, rolled_back, quarantined, spelling)
         lines = (_pause_status_message(name, swarm, spelling), *rollbacks)
-        return ResumeEffect(lines, pauses=tuple(n for n in swarm.pauses if name in ("", n)))
+        return ResumeEffect(lines, pauses=pauses)
     if rolled_back:
         summary = _pause_status_message(name, swarm, spelling)
         if quarantined:
@@ -291,7 +293,8 @@ def resume_effect(
         return ResumeEffect((summary, *warnings), released=rolled_back)
     if not name:
         return ResumeEffect(("No secret is paused or rolled back.",))
-    stays = describe_remaining_quarantine(request, by_secret[name], swarm, spelling=spelling)
+    describe = partial(describe_remaining_quarantine, request, swarm=swarm, spelling=spelling)
+    stays = chain.from_iterable(map(describe, by_secret.values()))
     return ResumeEffect((f"{name} is neither paused nor rolled back.", *stays))
 
 

@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.versions.approvals import is_restart_approved, version_to_approve
-from bridge.model.configuration.desired import ANY_FIELD, Desired, DesiredSecret
+from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.content.public_keys import NO_KEYS, Loadable
 from bridge.model.cycle.actions import Annotate
@@ -28,6 +28,9 @@ from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.labels import DATABASES
 from bridge.model.versions.source import Source
+
+ANY_FIELD = "*"
+"""Stands for the fields that a write has changed, if those are unknown."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

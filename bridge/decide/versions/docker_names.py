@@ -8,29 +8,24 @@
   version is pruned, since a stack that names the alias would get the other secret's value.
 """
 
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Container, Iterator
 from dataclasses import dataclass, replace
-from functools import cached_property
 
 from bridge.decide.decision import Decision
-from bridge.decide.inputs.fields import require_usable_names
 from bridge.decide.inputs.trees import tree_that_provides_secret
-from bridge.errors import ContentRefused
 from bridge.model.advice.step import Shell, Step, Steps
 from bridge.model.advice.table import USUAL_STEPS
 from bridge.model.configuration.desired import Desired, DesiredSecret
-from bridge.model.cycle.actions import CreateSecret
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import SECRET, DockerSecret, docker_names_of_extra_files
 from bridge.model.swarm.stack_files import adoption_steps
 from bridge.model.swarm.view import SwarmView
-from bridge.model.versions.labels import INSTANCE, REMADE
-from bridge.model.versions.names import candidate_docker_names
+from bridge.model.versions.labels import INSTANCE
 
 _STEPS_FOR_FIELD = (
     Step("give the field another name"),
-    Step("list the path's `files` in an entry, which can adopt or rename an alias"),
+    Step("give the field an entry of its own, which can adopt or rename an alias"),
 )
 
 
@@ -70,45 +65,6 @@ def taken_name_of_version(
     return None
 
 
-class FieldNames:
-    """Allots the names of new versions with ``files: all``, once their fields are read.
-
-    Use one object for a whole plan, since two of its versions may want the same name.
-    """
-
-    def __init__(self, desired: Desired, swarm: SwarmView) -> None:
-        self._desired = desired
-        self._swarm = swarm
-
-    @cached_property
-    def _secrets(self) -> dict[str, DesiredSecret]:
-        return {secret.name: secret for secret in self._desired.secrets}
-
-    @cached_property
-    def _owners(self) -> dict[str, str]:
-        # Reversed, so that an entry wins over a tree.
-        secrets = reversed(self._desired.secrets)
-        return {name.lower(): secret.name for secret in secrets for name in secret.own_names}
-
-    def allot(self, action: CreateSecret, fields: Mapping[str, object]) -> CreateSecret:
-        """Return the action with a file for each field. Raises ``ContentRefused``."""
-        if not action.content.every_field:
-            return action
-        new_values = [fields[name] for name in fields.keys() - action.content.by_file.keys()]
-        if "" in new_values or "=" in new_values:
-            # `vault kv patch PATH c2VjcmV0==` takes a secret for a name, so none is shown.
-            message = "a new field has no value, as when `NAME=` is forgotten before a value"
-            raise ContentRefused(Reason.FORMAT_CANNOT_HOLD, message)
-        require_usable_names(action.secret, fields, self._owners)
-        secret = self._secrets[action.secret].with_fields(fields)
-        self._owners.update((name.lower(), secret.name) for name in secret.own_names)
-        instance, remade = self._desired.instance, int(action.labels.get(REMADE, 0))
-        for name in candidate_docker_names(secret.first_file_base_name, action.identity, remade):
-            if not taken_name_of_version(secret, name, instance, self._swarm, self._owners):
-                return replace(action, content=secret.content, docker_name=name)
-        raise ContentRefused(Reason.NOT_OWNED, "its Docker secret names are taken")
-
-
 def report_taken_alias_names(secret: DesiredSecret, desired: Desired, swarm: SwarmView) -> Decision:
     """Report each alias of a secret whose name another Docker secret has.
 
@@ -120,7 +76,7 @@ def report_taken_alias_names(secret: DesiredSecret, desired: Desired, swarm: Swa
         is_of_tree = tree_that_provides_secret(secret.name, secret.source, desired.trees)
         reason = Reason.NAME_CLASH if is_of_tree else Reason.ALIAS_UNMANAGED
         message, steps = _describe_holder(holder, USUAL_STEPS[reason], desired.instance, swarm)
-        if secret.content.every_field:
+        if secret.field_of:
             steps = _STEPS_FOR_FIELD  # its writer chose the name, and may not know that secret
         elif not is_of_tree and swarm.may_be_adopted(holder.id, desired.instance):
             warnings.append(Hold(secret=secret.name, reason=reason, message=message, steps=steps))

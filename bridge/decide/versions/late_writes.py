@@ -70,8 +70,7 @@ def continued_rollback(
 ) -> ContinuedRollback:
     """Return the quarantines that the next version gets unless it corrects the newest one.
 
-    These are the quarantines of `rollback` and of `docker service rollback`. A failure is not
-    passed on, since the field that the write has changed may be the cure.
+    These are the quarantines of `rollback` and of `docker service rollback`.
     """
     if not versions or _will_resume(pending):
         return ContinuedRollback()
@@ -94,6 +93,26 @@ def continued_rollback(
             labels[quarantine_label_name(service_id)] = mark.write()
             writes += _writes_rolled_back(newest, kept, mark.at)
     return ContinuedRollback(labels, writes)
+
+
+def with_failures_of(
+    newest: SecretVersion, continued: ContinuedRollback, readable: Mapping[int, Identity]
+) -> ContinuedRollback:
+    """Add the failures that the next version gets if it has the same bytes as the newest one.
+
+    Args:
+        readable: The versions that Vault has, by number.
+    """
+    failed = {
+        service_id: newest.quarantines[service_id] for service_id in newest.failed_service_ids
+    }
+    first = newest.since.version if newest.since else newest.identity.version
+    numbers = (first - 1, first, newest.identity.version)
+    return replace(
+        continued,
+        failures={quarantine_label_name(id_): mark.write() for id_, mark in failed.items()},
+        failed_writes=tuple(filter(None, map(readable.get, numbers))) if failed else (),
+    )
 
 
 def _writes_rolled_back(
@@ -148,6 +167,8 @@ def unmirrored_vault_versions(
     """
     if not (isinstance(document, KvDocument) and versions):
         return []
+    if document.repeats(versions[0].id):
+        return []  # a field of `files: all` gets no version for them
     newest = next((v for v in versions if not v.is_lost_in_restore), versions[0]).identity
     writes = []
     for number, metadata in sorted(document.versions.items(), reverse=True):

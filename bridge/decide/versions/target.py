@@ -21,6 +21,11 @@ from itertools import pairwise
 from bridge.decide.versions.approvals import is_damage_approved, reference_versions_for_damage_check
 from bridge.decide.versions.databases import DatabaseValue
 from bridge.decide.versions.docker_names import taken_name_of_version
+from bridge.decide.versions.field_writes import (
+    deletion_in_vault,
+    writes_that_kept_value,
+    writes_with_value,
+)
 from bridge.decide.versions.late_writes import (
     continued_rollback,
     quarantine_labels_for_rollback,
@@ -59,8 +64,8 @@ from bridge.model.vault.view import (
     means_vault_unavailable,
     unusable_version_number,
 )
-from bridge.model.versions.documents import Deletion, Unreadable
-from bridge.model.versions.labels import REMADE, SHAPE, identity_labels
+from bridge.model.versions.documents import Deletion, KvDocument, Unreadable
+from bridge.model.versions.labels import FIELD_OF, REMADE, SHAPE, identity_labels
 from bridge.model.versions.names import candidate_docker_names
 from bridge.model.versions.source import Identity
 
@@ -98,6 +103,7 @@ class SecretTarget:
         not_remade: The reason why the current version cannot be mirrored again, although an
             operator has requested that with ``resync``.
         databases: What the databases in the swarm were set up with, of all secrets of its path.
+        quiet_writes: For a field of ``files: all``: the numbers of writes that did not change it.
         alias_names: The names that aliases have reserved, in lower case. No version gets one.
     """
 
@@ -120,6 +126,7 @@ class SecretTarget:
     unread: bool = False
     not_remade: Hold | None = None
     databases: Sequence[DatabaseValue] = ()
+    quiet_writes: Container[int] = ()
     alias_names: Container[str] = field(default=(), compare=False, repr=False)
 
     @property
@@ -180,6 +187,17 @@ class SecretTarget:
         A deletion is ignored if an operator has rolled back to the version in spite of it.
         """
         return effective_deletion(version, self.deletions.get(version.id, Deletion.NONE))
+
+    def readable_write_of(
+        self, version: SecretVersion, vault: VaultView, now: float
+    ) -> Identity | None:
+        """Return a write from which a version's bytes can be read; None if Vault lists none."""
+        document = vault.result_for(self.secret.source)
+        if isinstance(document, Unreadable):
+            return None
+        readable = self.secret.source.versions(document, now)
+        writes = writes_with_value(version, self.all_versions, document)
+        return next(filter(readable.__contains__, writes), None)
 
     def facts_of(self, version: SecretVersion) -> VersionFacts:
         """Return the facts, besides its labels, that decide whether a version is withheld.
@@ -304,13 +322,16 @@ def find_target(
 
     deletions = _deletions_seen_before_outage(secret, versions, world.vault, memory, now)
     for version in (*versions, *others):
-        if deletion := _deletion_state_of(version, world.vault, now):
+        if deletion := _deletion_state_of(version, versions or others, world.vault, now):
             deletions[version.id] = deletion
     destroyed = frozenset(
         version.id for version in versions if deletions.get(version.id) == Deletion.DESTROYED
     )
 
     number, current, hold = _current_version_in_vault(secret, world.vault, now)
+    if current and (secret.field_of or secret.content.every_field):
+        current, hold = _current_version_of_field(secret, current, versions, world)
+        number = current.version if current else number
     target = SecretTarget(
         secret=secret,
         versions=tuple(versions),
@@ -320,6 +341,7 @@ def find_target(
         destroyed=destroyed,
         deletions=deletions,
         hold=hold,
+        quiet_writes=_quiet_writes(secret, versions, world.vault) if hold else (),
         alias_names=alias_names,
     )
     if current is None:
@@ -356,6 +378,58 @@ def _current_version_in_vault(
     return number, None, _make_hold(secret, reason, message)
 
 
+def _current_version_of_field(
+    secret: DesiredSecret, current: Identity, versions: Sequence[SecretVersion], world: World
+) -> tuple[Identity | None, Hold | None]:
+    """Return the write that counts as current for a field of ``files: all``, or else a hold.
+
+    That is the write of its newest version, if Vault's current version repeats those bytes.
+    """
+    document, newest = world.vault.result_for(secret.source), next(iter(versions), None)
+    if newest and (world.vault.inferred or newest.identity.order >= current.order):
+        return _current_by_swarm(newest, current, world.swarm), None
+    fields = document.fields if isinstance(document, KvDocument) else None
+    if fields is None:
+        message = f"the fields of {secret.source} have yet to be read"
+        hold = _make_hold(secret, Reason.LOOKING_AGAIN, message, waits=True)
+        return (current, None) if world.vault.inferred and secret.field_of else (None, hold)
+    if secret.content.every_field:  # ``expand_fields`` says why each field is left out
+        message = f"version {current.version} of {secret.source} has no field at all"
+        return None, None if fields.names else _make_hold(secret, Reason.CONTENT_EMPTY, message)
+    repeated = (v for v in versions[:1] if v.id in fields.repeated)
+    kept = (v for v in repeated if _may_stand_for_later_write(v, current, secret, world.swarm))
+    return next((version.identity for version in kept), current), None
+
+
+def _current_by_swarm(newest: SecretVersion, current: Identity, swarm: SwarmView) -> Identity:
+    """Without the path's fields, only a verdict shows that a later write has changed this one."""
+    verdict = swarm.verdicts.get(newest.secret)
+    is_refused = verdict is not None and verdict.identity == current
+    return current if is_refused or current.order <= newest.identity.order else newest.identity
+
+
+def _may_stand_for_later_write(
+    version: SecretVersion, write: Identity, secret: DesiredSecret, swarm: SwarmView
+) -> bool:
+    """Return whether a write that repeats the bytes of a field's version needs no version."""
+    is_intact = not (version.removed or version.deletion == Deletion.DESTROYED)
+    is_same_path = version.identity.path_created == write.path_created
+    is_resync = swarm.pending_request(RequestCommand.RESYNC, secret.name) is not None
+    has_settings = version.shape == secret.content.shape and not is_resync
+    # The write may have corrected a field that failed with it, or one that has its former value.
+    depends_on_others = version.failed_service_ids or (version.fields and version.fields.moved)
+    return is_intact and is_same_path and has_settings and not depends_on_others
+
+
+def _quiet_writes(
+    secret: DesiredSecret, versions: Sequence[SecretVersion], vault: VaultView
+) -> Container[int]:
+    document = vault.last_read.get(secret.source) or vault.result_for(secret.source)
+    if secret.field_of and isinstance(document, KvDocument):
+        return writes_that_kept_value(secret, versions, document)
+    return ()
+
+
 def _deletions_seen_before_outage(
     secret: DesiredSecret,
     versions: Iterable[SecretVersion],
@@ -381,14 +455,15 @@ def _deletions_seen_before_outage(
     return {version_id: deletion for version_id, deletion in deletions.items() if deletion}
 
 
-def _deletion_state_of(version: SecretVersion, vault: VaultView, now: float) -> Deletion:
+def _deletion_state_of(
+    version: SecretVersion, versions: Sequence[SecretVersion], vault: VaultView, now: float
+) -> Deletion:
     """Return whether a version is deleted or destroyed, as Vault says or else as its label says."""
     if version.deletion == Deletion.DESTROYED:
         return version.deletion  # final, even if a restore of Vault brings the version back
     if vault.inferred:
         return version.deletion  # Vault was not queried
-    source = version.identity.source
-    in_vault = source.deletion_of(vault.result_for(source), version.identity, now)
+    in_vault = deletion_in_vault(version, versions, vault.result_for(version.identity.source), now)
     return version.deletion if in_vault is None else in_vault
 
 
@@ -635,7 +710,7 @@ def _create_action_or_hold(
         holder = taken.stranger
         if holder is None:
             continue  # this bridge needs the name for something else; the next has a suffix (I12)
-        can_adopt = not (secret.content.files or secret.content.lease)
+        can_adopt = not (secret.content.files or secret.content.lease or secret.field_of)
         if can_adopt or swarm.is_managed(holder.id):
             break  # it may be this very version, or another bridge mirrors this secret too
     return _name_taken_hold(secret, current, holder, instance, swarm)
@@ -645,12 +720,13 @@ def _create_secret_action(
     target: SecretTarget, current: Identity, docker_name: str, instance: str, swarm: SwarmView
 ) -> CreateSecret:
     secret = target.secret
+    labels = {**identity_labels(instance, secret.name, current), SHAPE: secret.content.shape}
     return CreateSecret(
         secret=secret.name,
         identity=current,
         content=secret.content,
         docker_name=docker_name,
-        labels={**identity_labels(instance, secret.name, current), SHAPE: secret.content.shape},
+        labels=labels | ({FIELD_OF: secret.field_of} if secret.field_of else {}),
         reason=Reason.NEW_VERSION,
         why=f"version {current.version} of {secret.source} is new",
         former=None,

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from bridge.decide.versions.field_writes import numbers_without_change
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
 from bridge.model.stored.same_content import versions_with_other_bytes
@@ -39,8 +40,8 @@ def writes_between(
         first = former.identity.version + 1
     numbers = set(range(first, last + 1))
     for each in versions:
-        if each.since and each.identity.path_created == path_created:
-            numbers -= set(range(each.since.version + 1, each.identity.version + 1))
+        if each.identity.path_created == path_created:
+            numbers -= numbers_without_change(each)
     return {(source, path_created, number) for number in numbers}
 
 
@@ -54,10 +55,15 @@ def unmirrored_writes(target: SecretTarget) -> set[Write]:
     if hold is None or hold.waits or not (target.current or hold.reason in VAULT_UNAVAILABLE):
         return set()
     source, path_created, number = write_of(target.versions[0])
+    while number + 1 in target.quiet_writes:
+        number += 1
     last = number + 1
     if target.current and hold.reason in (Reason.CONTENT_DAMAGED, Reason.PRECHECK_FAILED):
         last = target.current.version
-    return {(source, path_created, each) for each in range(number + 1, last + 1)}
+    numbers = {last, *range(number + 1, last)}
+    if target.current and target.secret.field_of:
+        numbers.add(target.current.version)  # which earlier writes changed it may be unknown
+    return {(source, path_created, each) for each in numbers if each not in target.quiet_writes}
 
 
 def secrets_written_with(target: SecretVersion, swarm: SwarmView) -> list[str]:

@@ -70,3 +70,6 @@ def step_sentence(step: Step, code: str | None = None, *, suffix: str = "") -> s
     if step.page:
         text += f" (docs/{step.page.partition('#')[0]})"
     return text
+
+
+RENAME_FIELD = "give the field another name, or remove it: patch it with null in JSON"

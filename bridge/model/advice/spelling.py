@@ -1,6 +1,5 @@
 """Spells the commands and options in a reply as the sender of the request would type them."""
 
-from collections.abc import Collection
 from enum import Enum, auto
 from typing import Literal
 
@@ -20,14 +19,6 @@ class RequestChannel(Enum):
         if self is RequestChannel.VAULT:
             return f"`command={command} secret={secret}`" if secret else f"`command={command}`"
         return f"`vault-bridge {command} {secret}`" if secret else f"`vault-bridge {command}`"
-
-    def resume(self, secret: str, paused: Collection[str]) -> str:
-        """Return the ``resume`` command that ends the pause on a secret.
-
-        ``paused`` has the names of the paused secrets. If it has the empty name, all secrets are
-        paused, and the command resumes them all.
-        """
-        return self.command("resume", "" if "" in paused else secret)
 
     def flag(self, flag: Literal["all-waves", "outside-windows"]) -> str:
         """Return a flag in backticks: ``--all-waves`` in a shell, ``all_waves=true`` in Vault."""

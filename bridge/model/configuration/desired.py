@@ -11,7 +11,7 @@ from typing import Any
 
 from bridge.model.configuration.probe import Precheck, Probe
 from bridge.model.configuration.window import Window
-from bridge.model.versions.names import docker_base_name_of_file, is_valid_name
+from bridge.model.versions.names import docker_base_name_of_file
 from bridge.model.versions.source import Prefix, Source
 
 
@@ -96,10 +96,7 @@ class KvLease:
 
 
 MAX_FILES = 100
-"""The most files of one secret. Each alias has a copy of the label that lists them all."""
-
-ANY_FIELD = "*"
-"""The file that stands for the fields of ``files: all`` while those are unknown."""
+"""The most files of one secret, and the most fields that ``files: all`` takes from one path."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -115,8 +112,8 @@ class Content:
             none.
         files: For ``files``: the name and content rules of each file.
         password_file: For ``pkcs12``: the file that holds the keystore's password.
-        every_field: Whether it has ``files: all``. ``files`` are then the fields of one version,
-            or ``ANY_FIELD`` in the configuration itself.
+        every_field: Whether it has ``files: all``. It is then never rendered itself: see
+            ``DesiredSecret.secrets_of_fields``.
     """
 
     format: Format
@@ -131,12 +128,7 @@ class Content:
     every_field: bool = False
 
     def for_files(self, names: Collection[str]) -> Content:
-        """Return the rules for a version with these files, which may differ from the present ones.
-
-        With ``files: all``, each name is a field. A list of ``files`` loses those not named.
-        """
-        if self.every_field:
-            return _with_file_for_each_field(self, frozenset(names))
+        """Return the rules for a version that has only these of the ``files``."""
         files = tuple((name, content) for name, content in self.files if name in names)
         return replace(self, files=files) if files else self
 
@@ -173,12 +165,6 @@ class Content:
         return ":".join(parts)
 
 
-@lru_cache(maxsize=4096)
-def _with_file_for_each_field(content: Content, names: frozenset[str]) -> Content:
-    raw = replace(content, format=Format.RAW, lease=None, files=(), every_field=False)
-    return replace(content, files=tuple((name, replace(raw, field=name)) for name in sorted(names)))
-
-
 @dataclass(frozen=True, slots=True)
 class FileFields:
     """A file's path, owner and mode in the container. None keeps the service's current value.
@@ -189,6 +175,8 @@ class FileFields:
         uid, gid: The owner, as digits.
         mode: Permission bits, such as ``0o400``.
         file: The entry of the secret's ``files`` that these fields apply to; empty for all.
+        is_by_chance: Whether the service gets this field of ``files: all`` without naming it.
+            Whoever writes the path has then chosen its name, so it replaces no other secret.
     """
 
     target: str | None = None
@@ -196,6 +184,7 @@ class FileFields:
     gid: str | None = None
     mode: int | None = None
     file: str = ""
+    is_by_chance: bool = field(default=False, kw_only=True)
 
     @property
     def is_empty(self) -> bool:
@@ -285,6 +274,7 @@ class DesiredSecret:
             for one of the secret's ``files``. Each tuple begins with that file's name.
         rotates: Pairs of a file and whether that file's age counts towards ``max_age``. For a file
             that is not listed, this is guessed from the name of its field or of the file.
+        field_of: The secret with ``files: all`` of which it is a field; otherwise empty.
     """
 
     name: str
@@ -303,22 +293,11 @@ class DesiredSecret:
     file_adopt_names: tuple[tuple[str, str], ...] = ()
     config_error: str = ""
     rotates: tuple[tuple[str, bool], ...] = ()
+    field_of: str = ""
 
-    def with_fields(self, names: Collection[str]) -> DesiredSecret:
-        """Return a secret with ``files: all`` as if it listed these fields; any other as it is.
-
-        A field without a valid Docker name is left out. That name is also the default target, and
-        the guard takes the fields from labels that its client has written.
-        """
-        if not self.content.every_field:
-            return self
-        names = [n for n in names if n == ANY_FIELD or is_valid_name(f"{self.name}_{n}")]
-        if not names:
-            return self
-        aliases = tuple((name, docker_base_name_of_file(self.name, name)) for name in sorted(names))
-        return replace(
-            self, content=self.content.for_files(names), aliases=aliases if self.aliases else ()
-        )
+    def secrets_of_fields(self, names: tuple[str, ...]) -> tuple[DesiredSecret, ...]:
+        """Return the ordinary secrets that ``files: all`` makes of some fields."""
+        return _secrets_of_fields(self, names)
 
     @property
     def login_precheck(self) -> Precheck | None:
@@ -393,6 +372,35 @@ class DesiredSecret:
         return f"{self.source.key}.lease" if self.content.lease else self.source.key
 
 
+@lru_cache(maxsize=4096)  # each cycle asks again
+def _secrets_of_fields(whole: DesiredSecret, names: tuple[str, ...]) -> tuple[DesiredSecret, ...]:
+    return tuple(_secret_of_field(whole, name) for name in names)
+
+
+def _secret_of_field(whole: DesiredSecret, field_name: str) -> DesiredSecret:
+    name = docker_base_name_of_file(whole.name, field_name)
+    mappings = (replace(m, files=files_of_field(m.files, field_name)) for m in whole.services)
+    return replace(
+        whole,
+        name=name,
+        field_of=whole.name,
+        content=replace(whole.content, format=Format.RAW, field=field_name, every_field=False),
+        services=tuple(mapping for mapping in mappings if mapping.files),
+        max_age=whole.max_age if may_be_a_credential(field_name) else None,
+        prechecks=tuple(each for each in whole.prechecks if field_name in each.fields),
+        aliases=(("", name),) if whole.aliases else (),
+    )
+
+
+def files_of_field(files: Iterable[FileFields], name: str) -> tuple[FileFields, ...]:
+    """Return those of a service's files of ``files: all`` that give it one field.
+
+    One with a target must name its field, since several fields cannot have that target.
+    """
+    own = (each for each in files if each.file == name or not (each.file or each.target))
+    return tuple(replace(each, file="", is_by_chance=not each.file) for each in own)
+
+
 PATH_PLACEHOLDER = "{path}"
 """The placeholder in a tree's name pattern for the relative path, with ``_`` replacing ``/``."""
 
@@ -449,7 +457,7 @@ class Tree:
             max_age=self.max_age,
             aliases=aliases,
             prechecks=self.prechecks,
-        ).with_fields([ANY_FIELD])
+        )
 
 
 class ServiceKind(StrEnum):
@@ -655,6 +663,10 @@ class Desired:
         if any(secret.name == name for secret in self.secrets):
             return name
         return next((s.name for s in self.secrets if name in s.own_names), name)
+
+    def fields_of(self, name: str) -> list[str]:
+        """Return the names of the secrets of a ``files: all``, once that is expanded."""
+        return [secret.name for secret in self.secrets if name and secret.field_of == name]
 
     @property
     def digest(self) -> str:

@@ -20,7 +20,7 @@ from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
-from bridge.model.configuration.desired import DesiredSecret, FileFields
+from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.versions.names import is_named_like_hand_made_version
 
 _WILDCARDS = frozenset("*?[")
@@ -79,20 +79,9 @@ def why_not_adoptable(secret: DesiredSecret) -> str:
     """Return why a secret cannot adopt hand-made Docker secrets as versions; empty if it can."""
     if secret.leased or secret.content.lease:
         return f"{secret.name} is a leased credential, so it cannot adopt a secret without a lease"
-    if secret.content.files:
+    if secret.content.files or secret.content.every_field:
         return f"{secret.name} has several files, and such a secret cannot be adopted"
     return ""
-
-
-def may_replace_other_secret(
-    file: str, entries: Iterable[FileFields], *, every_field: bool
-) -> bool:
-    """Return whether a file may take the place of another secret in a service, if the names fit.
-
-    With ``files: all``, whoever writes the path chooses the names. The service's own ``entries``
-    must then name the field.
-    """
-    return not every_field or any(entry.file == file for entry in entries)
 
 
 def wildcard_adopt_names(secret: DesiredSecret) -> list[str]:

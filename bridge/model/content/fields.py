@@ -8,9 +8,11 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from bridge.errors import ContentRefused
-from bridge.model.configuration.desired import Content, Decode
+from bridge.model.configuration.desired import Decode
 from bridge.model.reasons import Reason
 from bridge.model.text.suggestions import same_name_respelled
+
+_LEAST_ROUNDED = 2**53
 
 FIELDS_VARIABLE = "fields"
 """The template variable that holds all fields."""
@@ -22,11 +24,11 @@ def field_expression(name: str) -> str:
 
 
 def string_field_value(fields: Mapping[str, Any], name: str) -> str:
-    """Return the value of a string field.
+    """Return the text of a field that holds a string, a boolean or an integer.
 
     Raises:
-        ContentRefused: The field is missing or is not a string. KV v2 stores JSON, which does not
-            preserve the spelling of numbers such as ``12345678901234567890`` and ``1.0``.
+        ContentRefused: The field is missing or holds something else. KV v2 rounds numbers such as
+            ``12345678901234567890``, and does not preserve the spelling of ``1.50``.
     """
     if name not in fields:
         message = f"the version in Vault has no field {name!r}"
@@ -34,6 +36,8 @@ def string_field_value(fields: Mapping[str, Any], name: str) -> str:
         message += f" (did you mean {suggestion!r}?)" if suggestion else ""
         raise ContentRefused(Reason.FIELD_MISSING, message)
     value = fields[name]
+    if isinstance(value, int) and abs(value) < _LEAST_ROUNDED:
+        return _as_text(value)
     if not isinstance(value, str):
         kind = _TYPE_NAMES.get(type(value), "a map")
         raise ContentRefused(
@@ -44,14 +48,9 @@ def string_field_value(fields: Mapping[str, Any], name: str) -> str:
     return value
 
 
-def without_removed_fields(fields: Mapping[str, Any], content: Content) -> Mapping[str, Any]:
-    """Return the fields that count. With ``files: all``, a null is a removed field.
-
-    `vault kv patch` stores the null that should remove a field, if the token lacks ``patch``.
-    """
-    if not content.every_field:
-        return fields
-    return {name: value for name, value in fields.items() if value is not None}
+def has_value(value: object) -> bool:
+    """Return False if a field's name may be a secret: `patch PATH c2VjcmV0==` takes it for one."""
+    return value not in ("", "=")
 
 
 def leaves_of(fields: Mapping[str, Any]) -> dict[str, Any]:
@@ -106,9 +105,8 @@ def _as_text(value: object) -> str:
 
 _TYPE_NAMES = {
     type(None): "null",
-    bool: "a boolean",
-    int: "a number",
-    float: "a number",
+    int: "a large number",
+    float: "a number that Vault may have rounded",
     list: "a list",
 }
 

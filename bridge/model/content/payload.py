@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, NoReturn
 
 from bridge.errors import ContentRefused
-from bridge.model.configuration.desired import ANY_FIELD, Content, Decode, Format, TrailingNewline
+from bridge.model.configuration.desired import Content, Decode, Format, TrailingNewline
 from bridge.model.content.fields import (
     fields_as_strings,
     from_base64,
@@ -62,8 +62,6 @@ def render_files(
             has already rendered, and may be empty. Fields of an issued credential that are not
             strings are converted to text instead of refused, since users cannot correct them.
     """
-    if content.every_field and content.by_file.keys() <= {"", ANY_FIELD}:
-        content = content.for_files(fields)
     values = {}
     for file, file_content in content.by_file.items():
         as_text = issued is not None and file_content.format in (Format.RAW, Format.DOTENV)
@@ -83,8 +81,6 @@ def render_files(
 
 def fields_used(content: Content) -> frozenset[str] | None:
     """Return the names of the fields that a version's files use; None if they may use all."""
-    if content.every_field:
-        return None
     used: set[str] = set()
     for file_content in content.by_file.values():
         if file_content.field is not None:

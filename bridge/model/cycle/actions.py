@@ -63,10 +63,14 @@ class ContinuedRollback:
     Attributes:
         labels: The quarantines for a next version that repeats what was rolled back.
         writes: For each write that the rollback has undone, its fields with their values' dates.
+        failures: The quarantines of its failures, for a next version with the same bytes.
+        failed_writes: The write before those bytes, the first with them, and the last mirrored one.
     """
 
     labels: Mapping[str, str] = field(default_factory=dict)
     writes: tuple[Mapping[str, str], ...] = ()
+    failures: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    failed_writes: tuple[Identity, ...] = field(default=(), kw_only=True)
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -467,6 +471,7 @@ class SwitchAlias:
     """Switch a secret's aliases to the bytes of a version.
 
     Attributes:
+        write: The write from which the bytes are read; None for the one that the version mirrors.
         removes: The aliases with different bytes. No spec refers to them.
         creates: File and name of each alias to create, whether it is new or replaces a removed one.
         relabels: The aliases that already have these bytes.
@@ -477,6 +482,7 @@ class SwitchAlias:
 
     secret: str
     version: SecretVersion = field(repr=False)
+    write: Identity | None = field(default=None, repr=False)
     content: Content
     removes: tuple[Alias, ...] = ()
     creates: tuple[tuple[str, str], ...] = ()

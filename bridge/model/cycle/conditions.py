@@ -112,6 +112,8 @@ class Delivery:
         current_id: The mirrored copy of Vault's current version, or the newest generation; empty if
             there is none.
         files_to_test: For each replaced field that no precheck has tested, the files that have it.
+        field_of: The secret with ``files: all`` of which it is a field; otherwise empty.
+        untouched: The numbers of the recent writes that are known not to have changed its bytes.
         in_tasks, in_specs, in_use: The ids of its versions that a live task has, that a service's
             spec has, and that anything uses.
         outside_vault: The ids of its versions whose number stands for another value in Vault, or
@@ -129,6 +131,8 @@ class Delivery:
     rotate_on: Source | None = None
     seen: Version | None = None
     current_id: str = ""
+    untouched: tuple[int, ...] = ()
+    field_of: str = ""
     has_precheck: bool = False
     files_to_test: tuple[frozenset[str], ...] = ()
     in_tasks: tuple[str, ...] = ()

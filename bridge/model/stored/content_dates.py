@@ -165,6 +165,11 @@ class FieldRecord:
         """Return whether it knows what became of some replaced value of an earlier version."""
         return version_id in self.gone or version_id in self.moved
 
+    def without_unread_fields(self) -> FieldRecord:
+        """Return the record without the names of the path's other fields."""
+        added = tuple(name for name in self.added if name in self.dates)
+        return replace(self, unread=(), added=added, removed=())
+
     def fields_that_age(self, ageless_files: Collection[str]) -> set[str]:
         """Return the fields that somebody is expected to rotate; all if there is no such field."""
         counted: set[str] = set()

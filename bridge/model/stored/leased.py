@@ -15,7 +15,7 @@ from typing import Any
 
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content
-from bridge.model.content.fields import string_field_value, without_removed_fields
+from bridge.model.content.fields import string_field_value
 from bridge.model.reasons import Reason
 from bridge.model.text.statements import Dialect
 from bridge.model.text.times import timestamp
@@ -208,7 +208,7 @@ def split_content_and_lease(
         ContentRefused: A field is missing, or the lease belongs to another role. A writer of the
             path must not be able to get arbitrary leases revoked.
     """
-    fields, lease = without_removed_fields(fields, rules), rules.lease
+    lease = rules.lease
     if lease is None:
         return fields, {}
     lease_id, accessor = (

@@ -11,7 +11,7 @@ rotation.
 
 import json
 from collections.abc import Iterable
-from dataclasses import asdict, astuple, dataclass
+from dataclasses import asdict, astuple, dataclass, field
 
 from bridge.errors import PARSE_ERRORS
 from bridge.model.text.times import parse_nanoseconds
@@ -58,16 +58,20 @@ class ContentOrigin:
         through: The number of the last version with this value that was mirrored before the
             rotation to the value was confirmed. Later versions do not belong to that rotation. None
             if an older bridge wrote the label.
+        gap: The numbers of the version that was mirrored before, and of the last unmirrored write
+            that still had its bytes; None if there is no such write.
     """
 
     version: int
     created: str
     rotated: bool = False
     through: int | None = None
+    gap: tuple[int, int] | None = field(default=None, kw_only=True)
 
     def write(self) -> str:
         """Serialise this record for a version's label ``since``."""
-        return json.dumps(asdict(self))
+        label = asdict(self)
+        return json.dumps({key: label[key] for key in label if key != "gap" or self.gap})
 
     @classmethod
     @none_if_damaged
@@ -77,4 +81,5 @@ class ContentOrigin:
         parse_nanoseconds(label["created"])
         rotated = label.get("rotated") is True
         through = None if label.get("through") is None else int(label["through"])
-        return cls(int(label["version"]), label["created"], rotated, through)
+        gap = (int(label["gap"][0]), int(label["gap"][1])) if "gap" in label else None
+        return cls(int(label["version"]), label["created"], rotated, through, gap=gap)

@@ -335,11 +335,6 @@ def resumed_label(name: str = "") -> str:
     return f"{RESUMED}.{name}" if name else RESUMED
 
 
-def pause_of(pauses: Mapping[str, Pause], name: str) -> Pause | None:
-    """Return the pause of all secrets if there is one, and otherwise the named secret's pause."""
-    return pauses.get("") or pauses.get(name)
-
-
 def read_operator_requests(labels: Mapping[str, str]) -> dict[str, OperatorRequest]:
     """Return all operator requests, by secret name."""
     return read_labels_with_prefix(labels, REQUEST_PREFIX, OperatorRequest.read)

@@ -43,6 +43,7 @@ from bridge.model.versions.labels import (
     DELETION,
     DEPLOY,
     FAILED,
+    FIELD_OF,
     FIELDS,
     FILE,
     FLAWS,
@@ -219,6 +220,16 @@ class SecretVersion:
     def files(self) -> dict[str, StoredFile]:
         """All Docker secrets of the version, by file."""
         return {self.file: StoredFile(self.id, self.docker_name), **self.parts}
+
+    @property
+    def field_of(self) -> str:
+        """The secret with ``files: all`` of which it holds a field; otherwise empty."""
+        return self.read_from.labels.get(FIELD_OF, "") if self.read_from else ""
+
+    @property
+    def field_name(self) -> str:
+        """Its field, if it has ``field_of``."""
+        return self.secret.removeprefix(f"{self.field_of}_")
 
     @property
     def has_passed_precheck(self) -> bool:

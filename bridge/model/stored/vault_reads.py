@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from bridge.model.versions.documents import KvDocument, KvVersion
+from bridge.model.versions.documents import KvDocument, KvVersion, PathFields
 from bridge.model.versions.labels import PREFIX, none_if_damaged, read_source, source_label
 from bridge.model.versions.source import Source
 
@@ -83,10 +83,12 @@ def _write_document(document: KvDocument) -> list[object]:
         number: [version.created, version.deletion_time, version.destroyed]
         for number, version in document.versions.items()
     }
-    return [document.path_created, document.current, versions]
+    repeated = [sorted(document.fields.repeated)] if document.fields else []
+    return [document.path_created, document.current, versions, *repeated]
 
 
 def _read_document(raw: list[Any]) -> KvDocument:
-    path_created, current, versions = raw
+    path_created, current, versions, *repeated = raw
     by_number = {int(number): KvVersion(*fields) for number, fields in versions.items()}
-    return KvDocument(str(path_created), int(current), by_number)
+    fields = PathFields(repeated=frozenset(map(str, repeated[0]))) if repeated else None
+    return KvDocument(str(path_created), int(current), by_number, fields=fields)

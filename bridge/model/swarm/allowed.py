@@ -26,7 +26,6 @@ from functools import cached_property
 from bridge.model.configuration.desired import DesiredSecret, FileFields
 from bridge.model.configuration.hand_made_names import (
     match_hand_made_name,
-    may_replace_other_secret,
 )
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.marks import RollRecord
@@ -100,7 +99,7 @@ class AllowedReferenceChanges:
 
     def _would_hide_other_secret(self, new: Reference) -> bool:
         """Return whether a field gets the path of another secret, which Docker may not notice."""
-        if not self.secret.content.every_field:
+        if not self.secret.field_of:
             return False  # the configuration has chosen every target
         in_the_way = [ref for ref in self.present if targets_conflict(ref.file_name, new.file_name)]
         return bool(in_the_way) and set(in_the_way).isdisjoint(self.replaceable_references)
@@ -125,16 +124,6 @@ class AllowedReferenceChanges:
             ]
         return allowed
 
-    @cached_property
-    def _names_of_replacing_files(self) -> dict[str, str]:
-        """The secret's ``names``, for the files that may take the place of another secret."""
-        every_field = self.secret.content.every_field
-        return {
-            file: name
-            for file, name in self.secret.names.items()
-            if may_replace_other_secret(file, self.files, every_field=every_field)
-        }
-
     def _may_be_replaced_by_a_version(self, reference: Reference) -> bool:
         """Return whether a version of the secret may replace the Docker secret in this reference.
 
@@ -146,16 +135,16 @@ class AllowedReferenceChanges:
           renamed.
         """
         if (
-            not self.files
+            all(file.is_by_chance for file in self.files)
             or self._docker_secret_labels(reference).get(INSTANCE, self.instance) != self.instance
         ):
             return False
         match = match_hand_made_name(self.secret, reference.secret_name)
-        if match and match.is_replaceable and match.file in self._names_of_replacing_files:
+        if match and match.is_replaceable:
             return True
         targets = {fields.target for fields in self.files}
         if len(self.files) > 1:  # in a list, an entry without a target means the default one
-            targets.update(self._names_of_replacing_files.values())
+            targets.update(self.secret.names.values())
         return self._secret_name_of(reference) is not None and reference.target in targets
 
     def _refers_to_removed_version(self, reference: Reference) -> bool:

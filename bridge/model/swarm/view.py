@@ -256,6 +256,30 @@ class SwarmView:
             ((version.instance, version.secret), version) for version in newest_first
         )
 
+    def versions_of_fields(self, instance: str, name: str) -> tuple[SecretVersion, ...]:
+        """Return the versions of all fields of a secret with ``files: all``."""
+        return self._versions_by_field_of.get((instance, name), ())
+
+    @cached_property
+    def _versions_by_field_of(self) -> Mapping[tuple[str, str], tuple[SecretVersion, ...]]:
+        return group_by_key(((v.instance, v.field_of), v) for v in self.versions if v.field_of)
+
+    def paused_as(self, name: str) -> str | None:
+        """Return the name whose pause holds a secret: "" for all, or that of its ``files: all``."""
+        if not self.pauses:
+            return None
+        names = ("", self._field_of_by_secret.get(name, name), name)
+        return next(filter(self.pauses.__contains__, names), None)
+
+    def pause_of(self, name: str) -> Pause | None:
+        """Return the pause that holds a secret, if any."""
+        paused = self.paused_as(name)
+        return None if paused is None else self.pauses[paused]
+
+    @cached_property
+    def _field_of_by_secret(self) -> Mapping[str, str]:
+        return {version.secret: version.field_of for version in self.versions if version.field_of}
+
     @cached_property
     def version_by_id(self) -> Mapping[str, SecretVersion]:
         """Versions by the id of their Docker secret."""

@@ -92,6 +92,7 @@ class VaultView:
         former_roles: The roles that have left the configuration while their credentials are in use.
             They are read only for the lifetimes of those credentials, and never cause a static role
             to be rotated.
+        last_read: For each path with ``files: all`` that is unreadable now, what was last read.
     """
 
     as_of: float
@@ -104,6 +105,7 @@ class VaultView:
     unusable: VaultErrors = field(default_factory=dict)
     triggered: str = ""
     former_roles: Mapping[Source, Document | Unreadable] = field(default_factory=dict)
+    last_read: Mapping[Source, Document] = field(default_factory=dict)
 
     def with_former_roles(self, roles: Collection[Source]) -> VaultView:
         """Return the view with these roles marked as no longer configured.

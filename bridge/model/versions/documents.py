@@ -40,6 +40,25 @@ class KvVersion:
     created_by: tuple[tuple[str, str], ...] = ()
 
 
+UNNAMED_FIELD = ""
+"""Stands for each new field without a value, since its name may be a mistyped secret (I6)."""
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class PathFields:
+    """What the values of a path with ``files: all`` show. It has no value and no digest.
+
+    Attributes:
+        names: The fields of the current version.
+        repeated: Ids of the mirrored versions whose field has the same bytes in the current one.
+        changed: The fields that a version has replaced, added or removed, by its number, if known.
+    """
+
+    names: tuple[str, ...] = ()
+    repeated: frozenset[str] = frozenset()
+    changed: Mapping[int, frozenset[str]] = field(default_factory=dict)
+
+
 @dataclass(frozen=True, slots=True)
 class KvDocument:
     """The metadata of a KV v2 path: everything but values.
@@ -49,12 +68,23 @@ class KvDocument:
         current: The number of the current version; 0 if none was written yet.
         versions: The versions by number, as far back as Vault keeps them (``max_versions``).
         annotations: The custom metadata that bridges wrote. No decision depends on it.
+        fields: None unless the path has ``files: all``, and its current version was read.
     """
 
     path_created: str
     current: int
     versions: Mapping[int, KvVersion]
     annotations: tuple[tuple[str, str], ...] = ()
+    fields: PathFields | None = field(default=None, kw_only=True)
+
+    def repeats(self, version_id: str) -> bool:
+        """Return whether the current version has the bytes of this mirrored version of a field."""
+        return self.fields is not None and version_id in self.fields.repeated
+
+    def is_known_to_keep(self, name: str, number: int) -> bool:
+        """Return whether a version is known to have left a field as it was, or still absent."""
+        changed = self.fields.changed.get(number) if self.fields else None
+        return changed is not None and name not in changed
 
 
 @dataclass(frozen=True, slots=True)

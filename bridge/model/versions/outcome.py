@@ -120,6 +120,8 @@ class VersionOutcome:
         freed: All values that it has freed; empty unless the state is "done", or if they are
             unknown.
         untried: The version that was replaced before any service had it. It is not in ``freed``.
+        bystanders: For a path with ``files: all``: the secrets of the fields that it has left
+            alone, and to which an earlier write is unfinished.
     """
 
     path: str
@@ -131,6 +133,7 @@ class VersionOutcome:
     former_version: int | None = None
     freed: tuple[FreedValue, ...] = ()
     untried: int | None = None
+    bystanders: tuple[str, ...] = ()
 
     @property
     def has_reached_all_tasks(self) -> bool:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from bridge.errors import PARSE_ERRORS, LoginRefused, VaultRefused, VaultUnreachable
+from bridge.errors import PARSE_ERRORS, LoginRefused, VaultError, VaultRefused, VaultUnreachable
 from bridge.model.reasons import Reason
 from bridge.model.stored.leased import (
     GenerationView,
@@ -93,21 +93,22 @@ def read_unit(
     return answers
 
 
+def unreadable_for(error: VaultError) -> Unreadable:
+    """Return the result of a read that has failed."""
+    if isinstance(error, VaultUnreachable):
+        reason, message = Reason.VAULT_UNREACHABLE, str(error)
+        return Unreadable(reason, message, error.everywhere, error.hung, error.retry_after)
+    if isinstance(error, VaultRefused):
+        return Unreadable(Reason(error.reason), str(error))
+    is_everywhere = isinstance(error, LoginRefused) and error.everywhere
+    return Unreadable(Reason.LOGIN_REFUSED, str(error), is_everywhere)
+
+
 def _read_source(vault: Vault, source: Source, *, retry: bool) -> Document | Unreadable:
     try:
         return kind_of(source).read_metadata(vault, source, with_retries=retry)
-    except VaultUnreachable as error:
-        return Unreadable(
-            Reason.VAULT_UNREACHABLE,
-            str(error),
-            error.everywhere,
-            error.hung,
-            error.retry_after,
-        )
-    except LoginRefused as error:
-        return Unreadable(Reason.LOGIN_REFUSED, str(error), error.everywhere)
-    except VaultRefused as error:
-        return Unreadable(Reason(error.reason), str(error))
+    except VaultError as error:
+        return unreadable_for(error)
     except PARSE_ERRORS:
         return Unreadable(
             Reason.VAULT_UNREACHABLE, f"Vault's metadata of {source} is not understood"

@@ -50,6 +50,7 @@ class SecretStatus:
     Attributes:
         outcomes: The fate of each version. An earlier version without an outcome is superseded.
             None if the bridge is too old to publish outcomes.
+        untouched: The recent versions of ``source`` that are known not to have changed its bytes.
         seen: The current version of ``source``, or of ``rotate_on``, as the bridge last read it.
         complete, failed, former: The outcomes in brief: the version that all tasks have, those that
             have failed, and whether the value that the current one replaces is ``unused``.
@@ -115,6 +116,7 @@ class SecretStatus:
     running_name: str | None = None
     running_outside_vault: str | None = None
     outcomes: tuple[VersionOutcome, ...] | None = None
+    untouched: tuple[int, ...] = ()
 
     def outcome_of(self, path: str, version: Version) -> VersionOutcome | None:
         """Return the outcome of a version of ``source`` or ``rotate_on``; None if there is none."""

@@ -4,14 +4,36 @@ Several secrets in several swarms may each read some of the path's fields. The u
 write, so ``wait`` joins their outcomes into one answer.
 """
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from bridge import encode
 from bridge.model.content.fields import maps_and_lists_among, parents_of
 from bridge.model.text.names import abbreviated_list
-from bridge.model.versions.outcome import FieldChanges, VersionOutcome
+from bridge.model.versions.outcome import FieldChanges, Version, VersionOutcome
+from bridge.report.vault_status.documents import SecretStatus
 
 _NOT_COMPARED = "not compared with the former version, which the bridge could not read"
+
+
+def unfinished_bystanders[K](
+    path: str, write: Version, statuses: Mapping[K, SecretStatus | None]
+) -> dict[K, bool]:
+    """Return the secrets that a write has left alone, and that are busy with another write.
+
+    There are none unless it has changed some secret, since the same typo may be written twice.
+
+    Returns:
+        For each, whether that other write is an earlier one.
+    """
+    untouched = {
+        key: status.outcome_of(path, write)
+        for key, status in statuses.items()
+        if status and status.source == path and write.version in status.untouched
+    }
+    if len(untouched) == len(statuses):
+        return {}
+    unfinished = (key for key, o in untouched.items() if not (o and o.is_finished))
+    return {key: untouched[key] is not None for key in unfinished}
 
 
 def changes_of_write(

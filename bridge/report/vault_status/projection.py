@@ -4,7 +4,7 @@ An annotation is a one-line summary in the custom metadata of a secret's KV path
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bridge.model.configuration.desired import Desired
@@ -16,8 +16,8 @@ from bridge.model.reasons import State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import group_by_key
 from bridge.model.vault.view import NOT_READ_YET
-from bridge.model.versions.documents import KvDocument, Unreadable
-from bridge.model.versions.source import Source
+from bridge.model.versions.documents import Document, KvDocument, Unreadable
+from bridge.model.versions.source import Identity, Source
 from bridge.report.instance_holds import (
     condition_from_instance_hold,
     instance_holds_not_in_conditions,
@@ -32,6 +32,7 @@ from bridge.report.vault_status.documents import (
     SecretStatus,
     TreeEntry,
 )
+from bridge.report.vault_status.paths import joined_status
 from bridge.report.vault_status.requests import REQUESTS, RequestsStatus, requests_status
 from bridge.report.vault_status.secret import secret_status
 from bridge.sources.static.source import StaticRoles
@@ -89,6 +90,7 @@ class StatusDocumentBuilder:
         self._annotates = annotates
         self._inbox: RequestPath | None = None
         self._entries: dict[str, tuple[Condition, _Entry]] = {}
+        self._joined: dict[str, tuple[Mapping[str, _Entry], _Entry]] = {}
         self._latest: tuple[object, StatusDocuments] = None, StatusDocuments({}, {})
 
     def build(
@@ -107,6 +109,7 @@ class StatusDocumentBuilder:
             entries[condition.name] = entry
         self._inbox = inbox
         self._entries = {c.name: (c, entries[c.name]) for c in plan.conditions}
+        entries = self._with_fields_joined(plan.conditions, entries)
 
         answers = requests_status(world.swarm, configured=requests is not None)
         inputs = list(entries.items()), answers, desired.trees, plan.holds
@@ -116,6 +119,35 @@ class StatusDocumentBuilder:
                 _assemble(desired, plan, entries, answers, annotates=self._annotates),
             )
         return self._latest[1]
+
+    def _with_fields_joined(
+        self, conditions: Iterable[Condition], entries: dict[str, _Entry]
+    ) -> dict[str, _Entry]:
+        """Return the entries with one for each path of ``files: all``, in place of its fields."""
+        fields = group_by_key((c.delivery.field_of, c.name) for c in conditions)
+        known, self._joined = self._joined, {}
+        for name in filter(None, fields):
+            # The path's own name has an entry if some of its fields are left out.
+            parts = {each: entries.pop(each) for each in (*fields[name], name) if each in entries}
+            made_of, entry = known.get(name, (None, None))
+            if entry is None or made_of != parts:
+                entry = _joined_entry(name, parts)
+            entries[name], self._joined[name] = entry, (parts, entry)
+        return entries
+
+
+def _joined_entry(name: str, parts: Mapping[str, _Entry]) -> _Entry:
+    fields = {each: entry for each, entry in parts.items() if entry.paths is not None}
+    paths = tuple(dict.fromkeys(path for entry in fields.values() for path in entry.paths or ()))
+    statuses = {each: entry.status for each, entry in fields.items() if entry.status}
+    if len(statuses) < len(fields):
+        return _Entry(row=None, paths=paths)
+    status = joined_status(statuses)
+    row = pages.measure_row(pages.row_of(name, status))
+    if name in parts.keys() - fields.keys() and row.row.state == State.SYNCED:
+        row = parts[name].row or row
+    annotated = next(filter(None, (entry.annotated for entry in fields.values())), None)
+    return _Entry(row=row, status=status, paths=paths, annotated=annotated)
 
 
 def _entry_of(
@@ -129,6 +161,8 @@ def _entry_of(
     is_unread = document == NOT_READ_YET or (
         isinstance(document, Unreadable) and document.everywhere
     )
+    # The fields of `files: all` are read a moment after the metadata.
+    is_unread |= bool(condition.delivery.field_of) and _lacks_fields(source, document, world)
     if is_configured and is_unread:
         return _Entry(row=None, paths=paths)
     status = secret_status(condition, source, versions, world, inbox)
@@ -138,6 +172,12 @@ def _entry_of(
         paths=paths,
         annotated=source if is_configured and isinstance(document, KvDocument) else None,
     )
+
+
+def _lacks_fields(source: Source, document: Document | Unreadable, world: World) -> bool:
+    if not isinstance(document, KvDocument) or document.fields:
+        return False
+    return isinstance(source.current(document, world.vault.as_of)[1], Identity)
 
 
 def _paths_of(condition: Condition, versions: Sequence[SecretVersion]) -> Iterator[str]:
@@ -188,7 +228,11 @@ def _index(desired: Desired, plan: Plan, entries: Mapping[str, _Entry]) -> Index
             TreeEntry(tree.folder.full_path, tree.name, tree.include, tree.exclude, tree.mirror_all)
             for tree in desired.trees
         ),
-        unresolved={c.name: c.reason for c in plan.conditions if entries[c.name].paths is None},
+        unresolved={
+            c.name: c.reason
+            for c in plan.conditions
+            if c.name in entries and entries[c.name].paths is None
+        },
         refused={
             source.full_path: f"{hold.reason}: {hold.message}"
             for hold in plan.holds

@@ -7,6 +7,7 @@ from dataclasses import replace
 from bridge.decide.status.outcome.answer import current_outcome, guesses_behind, outcomes_of
 from bridge.decide.status.standing import setback_of
 from bridge.decide.versions.aliases import alias_removal_step, leftover_aliases
+from bridge.decide.versions.field_writes import writes_with_value
 from bridge.model.cycle.conditions import Condition, Obstacle
 from bridge.model.cycle.findings import failures_of
 from bridge.model.cycle.world import World
@@ -15,7 +16,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import timestamp, timestamp_or_none
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument
-from bridge.model.versions.outcome import Version
+from bridge.model.versions.outcome import Version, VersionOutcome
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.report.vault_status.advice import RequestPath, VaultUserAdviser
 from bridge.report.vault_status.documents import Certificate, SecretStatus, ServiceStatus
@@ -71,7 +72,9 @@ def _facts(
     world: World,
 ) -> SecretStatus:
     delivery = condition.delivery
-    complete, failed, former = _outcomes_in_brief(condition, source)
+    outcomes = outcomes_of(condition)
+    brief = outcomes_in_brief(outcomes, current_outcome(condition), source.full_path)
+    complete, failed, former = brief
     since = current.since if current else None
     return SecretStatus(
         source=source.full_path,
@@ -92,7 +95,8 @@ def _facts(
         resumes=_resume_time(condition, current),
         seen=delivery.seen,
         since=Version(since.version, since.created) if since else None,
-        outcomes=outcomes_of(condition),
+        outcomes=outcomes,
+        untouched=delivery.untouched,
         complete=complete,
         failed=failed,
         former=former,
@@ -112,12 +116,11 @@ def _facts(
     )
 
 
-def _outcomes_in_brief(
-    condition: Condition, source: Source
+def outcomes_in_brief(
+    outcomes: Sequence[VersionOutcome], current: VersionOutcome | None, path: str
 ) -> tuple[Version | None, tuple[Version, ...], str]:
     """Return the document's fields ``complete``, ``failed`` and ``former``."""
-    outcomes, current = outcomes_of(condition), current_outcome(condition)
-    own = {Version(o.version, o.created): o for o in outcomes if o.path == source.full_path}
+    own = {Version(o.version, o.created): o for o in outcomes if o.path == path}
     states = {version: outcome.state for version, outcome in own.items()}
     return (
         next((version for version in reversed(own) if own[version].has_reached_all_tasks), None),
@@ -188,7 +191,8 @@ def _restorable_version(
         return None
     readable = source.versions(document, vault.as_of)
     sound = (v for v in versions if v.confirmed and not (v.quarantined or v.declared_unused_at))
-    good = (version.identity for version in sound if version.id in condition.delivery.in_use)
+    used = (version for version in sound if version.id in condition.delivery.in_use)
+    good = (write for version in used for write in writes_with_value(version, versions, document))
     return next(
         (v.version for v in good if v in readable and v.version == document.current - 1), None
     )

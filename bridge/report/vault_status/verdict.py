@@ -15,6 +15,7 @@ from math import ceil, inf
 
 from bridge import encode
 from bridge.errors import Exit
+from bridge.model.advice.sentences import RENAME_FIELD
 from bridge.model.configuration.desired import Content, Format, Tree
 from bridge.model.reasons import (
     ADVANCING,
@@ -43,6 +44,7 @@ from bridge.report.vault_status.field_changes import (
     changes_of_write,
     sentences_on_fields,
     steps_if_no_rotation,
+    unfinished_bystanders,
 )
 from bridge.sources.kv.source import KvPrefix
 
@@ -115,6 +117,7 @@ class WaitVerdict:
             result does not rest on an outcome.
         keep_former: Whether the former value must be kept valid as long as the result is not
             ``DONE``. It is False if a credential no longer works, or its revocation is failing.
+        is_late: Whether the secret is skipped, although an earlier write to it is unfinished.
         is_imminent: Whether the result usually changes within moments.
         is_advancing: Whether a service rolls, bakes, or waits for its turn.
         steps: ``to_do`` with each step as a line; empty if only ``to_do`` is available.
@@ -130,6 +133,7 @@ class WaitVerdict:
     outcome: VersionOutcome | None = field(default=None, kw_only=True)
     status: SecretStatus | None = field(default=None, kw_only=True, repr=False)
     keep_former: bool = field(default=True, kw_only=True)
+    is_late: bool = field(default=False, kw_only=True)
     is_imminent: bool = field(default=False, kw_only=True)
     is_advancing: bool = field(default=False, kw_only=True, compare=False)
     steps: tuple[str, ...] = field(default=(), kw_only=True)
@@ -230,8 +234,11 @@ def wait_verdicts(
     # A tree takes a path up again, so the status of its former secret may predate the write.
     verdicts |= _verdicts_on_unmirrored_secrets(goal.path, index, instance.secrets.values())
     if goal.path in index.refused:
+        message = index.refused[goal.path]
         to_do = _USE_ANOTHER_PATH if is_in_tree else ""
-        verdicts = {"": WaitVerdict(WaitResult.HELD, index.refused[goal.path], to_do)}
+        if message.startswith(Reason.FORMAT_CANNOT_HOLD):
+            to_do = RENAME_FIELD
+        verdicts = {"": WaitVerdict(WaitResult.HELD, message, to_do)}
     if not instance.answered and (verdicts or is_in_tree):
         to_do = f"{ASK_OPERATORS} see whether it runs, and logs `trigger_unreadable`"
         message = "the bridge has not answered yet"
@@ -339,12 +346,16 @@ def _verdicts_by_secret(
     heartbeat: HeartbeatDocument,
     others: Sequence[InstanceDocuments],
 ) -> dict[str, WaitVerdict]:
-    statuses = [status for each in (instance, *others) for status in each.secrets.values()]
-    objection = _why_write_is_no_rotation(goal, statuses) if goal.until_unused else None
+    bystanders, concerned = _bystanders_and_others(goal, (instance, *others))
+    objection = _why_write_is_no_rotation(goal, concerned) if goal.until_unused else None
     verdicts = {}
     for name, status in instance.secrets.items():
         if status is None or not heartbeat.confirms_up_to_date(SECRETS + name):
             verdicts[name] = outdated_document_verdict(heartbeat, SECRETS + name)
+            continue
+        if (is_late := bystanders.get((instance.folder, name))) is not None:
+            message = "this write has not changed it"
+            verdicts[name] = WaitVerdict(WaitResult.SKIPPED, message, is_late=is_late)
             continue
         verdict = _why_status_has_no_answer(goal, status) or _looked_up_verdict(goal, status)
         if objection and verdict.result == WaitResult.DONE:
@@ -354,6 +365,18 @@ def _verdicts_by_secret(
         keep_former = not (status.lost or status.unrevoked or status.kept_users)
         verdicts[name] = replace(verdict, keep_former=keep_former)
     return verdicts
+
+
+def _bystanders_and_others(
+    goal: WaitGoal, instances: Sequence[InstanceDocuments]
+) -> tuple[dict[tuple[str, str], bool], list[SecretStatus | None]]:
+    """Return the ``unfinished_bystanders`` by folder and name, and the statuses of the others."""
+    statuses = {
+        (each.folder, n): status for each in instances for n, status in each.secrets.items()
+    }
+    is_seen = all(status and status.seen == goal.current for status in statuses.values())
+    bystanders = unfinished_bystanders(goal.path, goal.wanted, statuses) if is_seen else {}
+    return bystanders, [status for key, status in statuses.items() if key not in bystanders]
 
 
 def _why_status_has_no_answer(goal: WaitGoal, status: SecretStatus) -> WaitVerdict | None:

@@ -83,6 +83,9 @@ class _Operator:
     def secret_called(self, name: str) -> str:
         return name.removesuffix("_password")
 
+    def fields_of(self, _name: str) -> list[str]:
+        return []
+
     def add_latest_vault_writes_to_wait_for(self, _name: str) -> list[str]:
         return []
 

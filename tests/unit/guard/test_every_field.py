@@ -1,5 +1,6 @@
 """The guard does not know the fields of `files: all`, so it limits their names and number."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
@@ -15,15 +16,16 @@ from bridge.sources.kv.source import KvPath, KvPrefix
 from tests.support.builders import desired_of
 
 ALL = Content(format=Format.FILES, every_field=True)
+JSON = Content(format=Format.JSON)
 TREE = Tree(folder=KvPrefix("", "secret", "apps"), name="t_{path}", content=ALL, alias=True)
 
 
 def file(name, field="KEY"):
-    return DockerSecret("", name, 0, {INSTANCE: "default", SECRET: "t_api", FILE: field})
+    return DockerSecret("", name, 0, {INSTANCE: "default", SECRET: f"t_api_{field}".rstrip("_")})
 
 
 def alias(name, field="KEY"):
-    return DockerSecret("", name, 0, alias_labels("default", "t_api", field, "id"))
+    return DockerSecret("", name, 0, alias_labels("default", f"t_api_{field}", "", "id"))
 
 
 def refusal(new, siblings=(), tree=TREE):
@@ -41,7 +43,7 @@ def refusal(new, siblings=(), tree=TREE):
         file("t_api_KEY"),
         file("t_api_v1", ""),
         alias("t_api_OTHER"),
-        alias("t_api", ""),
+        DockerSecret("", "t_api", 0, alias_labels("default", "t_api", "", "id")),
         file("t_api_a/b_v1", "a/b"),
         alias("t_api_KEY_", "KEY_"),
     ],
@@ -54,14 +56,32 @@ def test_an_alias_must_be_configured():
     assert refusal(alias("t_api_KEY"), tree=replace(TREE, alias=False)) == GuardRule.NAME
 
 
-@pytest.mark.parametrize("new", [file("t_api_KEY_v1"), alias("t_api_KEY")])
-def test_the_quota_has_room_for_all_fields_and_no_more(new):
-    assert refusal(new, [new] * (2 * MAX_FILES - 1)) is None
-    assert refusal(new, [new] * 2 * MAX_FILES) == GuardRule.QUOTA
+def test_the_quota_of_versions_is_for_each_field():
+    new = file("t_api_KEY_v1")
+    assert refusal(new, [new]) is None
+    assert refusal(new, [new] * 2) == GuardRule.QUOTA
+    assert refusal(alias("t_api_KEY"), [new] * 2) is None
 
 
-def test_old_versions_do_not_stop_an_alias():
-    assert refusal(alias("t_api_KEY"), [file("t_api_KEY_v1")] * 2 * MAX_FILES) is None
+def test_the_quota_of_names_has_room_for_all_fields_and_no_more():
+    rules = GuardRules(replace(desired_of(), trees=(replace(TREE, max_secrets=1),)), 2)
+    own = [file("", f"F{number}") for number in range(2 * MAX_FILES)]
+    assert rules.check_tree_quota(own[1:]) == 1
+    with pytest.raises(GuardRefusal):
+        rules.check_tree_quota(own)
+
+
+@pytest.mark.parametrize(
+    ("content", "name", "is_allowed"),
+    [(ALL, "t_api_KEY", True), (ALL, "t_api_OTHER", False), (JSON, "t_api_KEY", False)],
+)
+def test_a_file_may_become_only_the_secret_of_its_own_field(content, name, is_allowed):
+    rules = GuardRules(replace(desired_of(), trees=(replace(TREE, content=content),)), 2)
+    labels = {INSTANCE: "default", SECRET: "t_api", FILE: "KEY"}
+    with nullcontext() if is_allowed else pytest.raises(GuardRefusal):
+        rules.check_labels(
+            DockerSecret("", "t_api_KEY_v1", 0, labels), {INSTANCE: "default", SECRET: name}
+        )
 
 
 def may_update(before, after, *others, files=(FileFields(),)):
@@ -90,18 +110,11 @@ def may_update(before, after, *others, files=(FileFields(),)):
 KEY = file("t_api_KEY_v1")
 
 
-@pytest.mark.parametrize("labelled", [alias("t_api_KEY"), file("t_api_OTHER_v1")])
-@pytest.mark.parametrize(
-    ("field", "target", "is_allowed"),
-    [
-        ("OTHER", "t_api_OTHER", True),
-        ("x/../../../etc/other", "t_api_x/../../../etc/other", False),
-        ("", "t_api", False),
-    ],
-)
-def test_a_label_allows_only_a_target_that_is_a_valid_name(labelled, field, target, is_allowed):
-    labelled = replace(labelled, labels={**labelled.labels, FILE: field})
-    assert may_update({}, {target: KEY}, labelled) is is_allowed
+@pytest.mark.parametrize("field", ["KEY", "x/../../../etc/other", ""])
+def test_a_label_allows_only_a_target_that_is_a_valid_name(field):
+    labelled = file("t_api_KEY_v1", field)
+    assert may_update({}, {labelled.labels[SECRET]: labelled}) is (field == "KEY")
+    assert not may_update({}, {"t_api_OTHER": labelled})
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from typing import Any, cast
 import pytest
 
 from bridge.config import Configuration
-from bridge.decide.inputs.resolve import resolve_trees_and_labels
+from bridge.decide.inputs.resolve import resolve_to_whole_paths
 from bridge.decide.next_cycle.cadence import CONFIRMATION_DELAY
 from bridge.decide.reuse.planner import IncrementalPlanner
 from bridge.evidence.chain import EvidenceLine, verify
@@ -141,7 +141,7 @@ def test_cycle_resolves_the_configuration_once(scene: _Scene) -> None:
     callers: list[str] = []
 
     def note(frame: FrameType, event: str, _argument: Any) -> None:
-        if event == "call" and frame.f_code is resolve_trees_and_labels.__code__:
+        if event == "call" and frame.f_code is resolve_to_whole_paths.__code__:
             callers.append(str(frame.f_back))
 
     sys.setprofile(note)

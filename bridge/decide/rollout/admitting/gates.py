@@ -45,7 +45,7 @@ from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.rollout import ROLLED_BACK, Phase
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason
 from bridge.model.stored.marks import FAILURE_CAUSES, BlockedRollout, QuarantineCause
-from bridge.model.stored.requests import Pause, pause_of
+from bridge.model.stored.requests import Pause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import UPDATE_IN_PROGRESS, UpdateState
 from bridge.model.swarm.view import SwarmView
@@ -138,7 +138,7 @@ def _hold_if_paused(peers: Peers, rollout: Assessment, binding: Binding) -> Hold
     """Hold a change while its secret is paused, or an operator's request for it is carried out."""
     if binding.name in peers.secrets_with_request:
         return binding.make_hold(Reason.WISHED, COMMAND_FIRST_MESSAGE, waits=True)
-    pause = pause_of(rollout.context.swarm.pauses, binding.name)
+    pause = rollout.context.swarm.pause_of(binding.name)
     if pause is None or _overrides_pause(binding, pause):
         return None
     return binding.make_hold(Reason.PAUSED, pause.text)

@@ -270,7 +270,6 @@ def bindings_by_service(
                 unmapped,
                 named=secret.content.by_file,
                 former_names=secret.former_names,
-                every_field=secret.content.every_field,
                 owners=context.hand_made_name_owners,
             )
             binding = _make_binding(service, target, own, files, swarm, secret.name in apply_fields)
@@ -559,8 +558,6 @@ def _binding_for_roll_forward(
         secret = binding.target.secret
         unconfigured = set(binding.files.needed_files.values()) - secret.content.by_file.keys()
         steps = (Step(f"list {binding.service.name} below `services`"),) if unconfigured else ()
-        if unconfigured and secret.content.every_field:
-            steps = (Step(f"take that file out of {binding.service.name}, or write its field"),)
         if binding.target.create and needs_recreating(wanted, secret, swarm):
             return replace(
                 binding, hold=binding.make_hold(Reason.LOOKING_AGAIN, missing, waits=True)

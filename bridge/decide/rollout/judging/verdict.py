@@ -33,7 +33,6 @@ from bridge.decide.services.unstarted import (
 from bridge.model.cycle.rollout import SecretChange
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import QuarantineCause
-from bridge.model.stored.requests import pause_of
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.times import parse_seconds
@@ -158,7 +157,7 @@ def _will_rollback_bring_another_candidate(failure: FailedUpdate, version: Secre
 
 def _unpaused_bindings(rollout: Assessment, besides: set[str]) -> list[Binding]:
     others = (binding for name, binding in rollout.bindings.items() if name not in besides)
-    return [other for other in others if not pause_of(rollout.context.swarm.pauses, other.name)]
+    return [other for other in others if not rollout.context.swarm.pause_of(other.name)]
 
 
 def _did_update_bring_another_candidate(failure: FailedUpdate, version: SecretVersion) -> bool:
@@ -302,7 +301,7 @@ def _defer_verdict_until_credential_works(
     is_replaced = dead.current != credential or dead.swap
     # A pipeline may never write another credential, and a pause may never end. An expiring
     # credential cannot wait for either (I17).
-    is_paused = pause_of(rollout.context.swarm.pauses, dead.name) is not None
+    is_paused = rollout.context.swarm.pause_of(dead.name) is not None
     is_from_pipeline = dead.target.secret.content.lease is not None
     cannot_wait = binding.is_expiring and (is_paused or is_from_pipeline)
     if is_replaced or cannot_wait or binding.wanted != version:

@@ -10,6 +10,7 @@ from bridge.decide.status.outcome import obstacles
 from bridge.decide.status.outcome.complete import complete_version, evidence_of
 from bridge.decide.status.outcome.former import FormerValues, former_values
 from bridge.decide.status.outcome.writes import (
+    MAX_RECENT_WRITES,
     Progress,
     outcomes_of_generations,
     outcomes_of_requests,
@@ -17,6 +18,7 @@ from bridge.decide.status.outcome.writes import (
     write_of,
 )
 from bridge.decide.status.status_row import StatusRow
+from bridge.decide.versions.field_writes import writes_that_kept_value
 from bridge.model.content.payload import fields_used
 from bridge.model.cycle.actions import Action, Annotate, CreateSecret, MintGeneration, RollService
 from bridge.model.cycle.conditions import Condition, Delivery, Obstacle, ServiceCondition
@@ -132,7 +134,8 @@ def _delivery_facts(
     """Return the parts of the result from which the rest follows."""
     swarm, secret = context.swarm, row.target.secret if row.target else None
     rotate_on = secret.lease.rotate_on if secret else None
-    seen = _current_write(context.vault.result_for(rotate_on or source))
+    document = context.vault.result_for(rotate_on or source)
+    seen = _current_write(document)
     ids = tuple(version.id for version in versions)
     is_queued = any(hold.waits and hold.service for hold in row.holds)
     crash_loops = map(obstacles.crash_loop_obstacle, versions, repeat(context))
@@ -142,13 +145,30 @@ def _delivery_facts(
         holds=tuple(h for h in row.holds_except_routine_waits() if h.reason not in _HOLD_NO_UPDATE),
         rotate_on=rotate_on,
         seen=seen,
-        current_id=next((v.id for v in versions if source.leased or write_of(v) == seen), ""),
+        current_id=_current_id(source, versions, row, seen),
+        field_of=secret.field_of if secret else versions[0].field_of,
+        untouched=_untouched_writes(row, document),
         has_precheck=bool(secret and secret.login_precheck),
         in_tasks=_ids_among(ids, swarm.secret_ids_of_live_tasks),
         in_specs=_ids_among(ids, swarm.services_by_secret),
         in_use=_ids_among(ids, swarm.used_secret_ids),
         outside_vault=tuple(_ids_outside_vault(source, versions, context)),
     )
+
+
+def _current_id(
+    source: Source, versions: Sequence[SecretVersion], row: StatusRow, seen: Version | None
+) -> str:
+    if row.target and row.target.current and row.target.secret.field_of:
+        seen = Version(row.target.current.version, row.target.current.created)  # it may be older
+    return next((v.id for v in versions if source.leased or write_of(v) == seen), "")
+
+
+def _untouched_writes(row: StatusRow, document: object) -> tuple[int, ...]:
+    if row.target is None or row.target.secret.leased or not isinstance(document, KvDocument):
+        return ()
+    numbers = writes_that_kept_value(row.target.secret, row.target.versions, document)
+    return tuple(sorted(numbers.intersection(sorted(document.versions)[-MAX_RECENT_WRITES:])))
 
 
 def _ids_among(ids: tuple[str, ...], others: Container[str]) -> tuple[str, ...]:
@@ -194,7 +214,8 @@ def _former_values(
 ) -> FormerValues:
     delivery = condition.delivery
     is_leased = condition.source is not None and condition.source.leased
-    if complete is None or not (is_leased or write_of(complete) == delivery.seen):
+    current = context.swarm.version_by_id.get(delivery.current_id)
+    if complete is None or not (is_leased or write_of(complete) == write_of(current)):
         return FormerValues()  # a later write may bring any of them back
     outside, has_hand_made = delivery.outside_vault, bool(condition.hand_made)
     return former_values(complete, versions, outside, context, has_hand_made=has_hand_made)

@@ -23,7 +23,7 @@ from bridge.model.versions.outcome import (
 )
 from bridge.model.versions.source import Source
 
-_MAX_RECENT_WRITES = 10
+MAX_RECENT_WRITES = 10
 """The number of a path's latest versions that get an outcome. Vault keeps as many by default."""
 
 
@@ -72,27 +72,47 @@ def outcomes_of_writes(
     """
     writes = {n: Version(n, each.created) for n, each in sorted(document.versions.items())}
     complete, failed = write_of(progress.complete), set(map(write_of, progress.failed))
-    current = writes.get(document.current)
+    # A field of `files: all` has no version for the writes that repeat its bytes.
+    current = write_of(progress.current) or writes.get(document.current)
     since = progress.current.since if progress.current else None
     origin = Version(since.version, since.created) if since else current
-    listed = {*list(writes.values())[-_MAX_RECENT_WRITES:], origin, complete, *failed}
+    listed = {*list(writes.values())[-MAX_RECENT_WRITES:], origin, complete, *failed}
     for write in filter(listed.__contains__, writes.values()):
         outcome = replace(_outcome_for(source, write), fields=FieldChanges())
-        if write == current or (since and origin and _is_no_earlier(write, origin)):
+        if write.version > (current or write).version:
+            yield from _outcome_of_repeat(outcome, document, progress, named_fields)
+        elif write == current or (origin and _is_no_earlier(write, origin)):
             # The write has the current value, so the current version delivers it too.
             former = _former_state(write, progress, is_current=write == current)
             fields = _field_changes(write, progress, records, former, named_fields)
-            outcome = replace(outcome, fields=fields, state=unfinished_state(progress.rollout))
-            if complete and complete in (write, current):
+            outcome = replace(outcome, fields=fields)
+            if complete in {write, current} - {None}:
                 outcome = _once_all_tasks_have_it(outcome, progress, former)
                 yield _with_freed_fields(outcome, fields, records.get(write.version), writes)
             else:
-                has_failed = not failed.isdisjoint((write, current))
-                yield replace(outcome, state="failed") if has_failed else outcome
+                yield _unfinished(outcome, progress, has_failed=bool(failed & {write, current}))
         elif write in failed:
             yield replace(outcome, state="failed")
         elif write == complete and progress.rollout == "held":
             yield replace(outcome, state="kept")
+
+
+def _outcome_of_repeat(
+    outcome: VersionOutcome, document: KvDocument, progress: Progress, fields: tuple[str, ...]
+) -> Iterator[VersionOutcome]:
+    """Yield the outcome of a write after a field's version, unless a later one took it back."""
+    changed = document.fields.changed if document.fields else {}
+    if any(number > outcome.version and fields[0] in changed[number] for number in changed):
+        return
+    outcome = replace(outcome, fields=FieldChanges(unchanged=fields))
+    if progress.complete is progress.current:
+        yield _once_all_tasks_have_it(outcome, progress, "unchanged")
+    else:
+        yield _unfinished(outcome, progress, has_failed=progress.current in progress.failed)
+
+
+def _unfinished(outcome: VersionOutcome, progress: Progress, *, has_failed: bool) -> VersionOutcome:
+    return replace(outcome, state="failed" if has_failed else unfinished_state(progress.rollout))
 
 
 def _is_no_earlier(write: Version, other: Version) -> bool:
@@ -256,7 +276,7 @@ def outcomes_of_requests(
     The bridge uses the same rule to decide when to issue a credential, so the two cannot disagree.
     """
     relevant = [v for v in (progress.current, progress.complete, *progress.failed) if v]
-    for number in sorted(document.versions)[-_MAX_RECENT_WRITES:]:
+    for number in sorted(document.versions)[-MAX_RECENT_WRITES:]:
         request = replace(document, current=number)
         issued = [v for v in relevant if unanswered_rotation_request(path, request, v) is None]
         outcome = _outcome_for(path, Version(number, document.versions[number].created))

@@ -80,6 +80,9 @@ class Shop(Bench):
         plan = selection.filter_plan(self.plan, self.clock())
         return sync_exit_code(plan) if plan.finished else None
 
+    def condition(self, name="shop_api"):
+        return next(each for each in self.plan.conditions if each.name == name)
+
     @property
-    def condition(self):
-        return next(each for each in self.plan.conditions if each.name == "shop_api")
+    def states(self):
+        return {each.state for each in self.plan.conditions}

@@ -6,7 +6,6 @@ from unittest.mock import Mock
 import pytest
 
 from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
-from bridge.decide.status.outcome.answer import current_outcome
 from bridge.errors import Exit
 from bridge.model.configuration.desired import (
     MAX_FILES,
@@ -20,6 +19,7 @@ from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import AdoptionMatch
 from bridge.operate.requests import Operator
+from tests.model.harness.status import Status
 from tests.unit.decide.inputs.fields_shop import ENTRY, TREE, Shop
 
 
@@ -44,7 +44,7 @@ def test_an_added_field_gets_its_alias_and_restarts_nothing(shop, field):
         f"shop_api_{field}": "new",
     }
     assert (shop.tasks("db"), shop.tasks("pay")) == before
-    assert shop.condition.state == State.SYNCED
+    assert shop.states == {State.SYNCED}
     assert not shop.holds
     assert not shop.plan.notices
 
@@ -80,12 +80,12 @@ def test_a_rollback_past_an_added_field_restores_the_other_aliases(shop):
     assert shop.aliases()["shop_api_KEY"] == "key-1"
 
 
-@pytest.mark.parametrize("field", ["a b", "key", "", "x" * 50, "MAIL_"])
-def test_a_field_without_a_usable_name_is_named_and_holds_the_version(shop, field):
+@pytest.mark.parametrize("field", ["a b", "key", "x" * 50, "MAIL_"])
+def test_a_field_without_a_usable_name_is_named_and_left_out(shop, field):
     before = shop.aliases()
     shop.patch(**{field: "new"})
-    assert shop.condition.reason == Reason.FORMAT_CANNOT_HOLD
-    assert repr(field) in shop.condition.message
+    assert shop.condition().reason == Reason.FORMAT_CANNOT_HOLD
+    assert repr(field) in shop.condition().message
     assert shop.aliases() == before
 
     del shop.fields[field]
@@ -98,7 +98,7 @@ def test_a_null_that_a_patch_has_stored_removes_the_field(shop):
     before = shop.aliases()
     shop.patch(**{"a b": "new"})
     shop.patch(**{"a b": None})
-    assert shop.condition.state == State.SYNCED
+    assert shop.states == {State.SYNCED}
     shop.patch(KEY="key-2")
     assert shop.aliases() == before | {"shop_api_KEY": "key-2"}
 
@@ -106,14 +106,14 @@ def test_a_null_that_a_patch_has_stored_removes_the_field(shop):
 @pytest.mark.parametrize("value", ["", "="])
 def test_a_value_that_was_typed_as_a_name_gets_into_no_name_or_message(shop, value):
     shop.patch(c2VjcmV0=value)  # as from `vault kv patch PATH c2VjcmV0==`
-    assert shop.condition.reason == Reason.FORMAT_CANNOT_HOLD
-    assert "c2VjcmV0" not in repr((shop.condition, shop.look().secret_by_id.values()))
+    assert shop.condition().reason == Reason.FORMAT_CANNOT_HOLD
+    assert "c2VjcmV0" not in repr((shop.plan.conditions, shop.look().secret_by_id.values()))
 
 
 def test_the_limit_of_fields_is_stated():
     shop = Shop()
     shop.patch(**{f"F{number}": "x" for number in range(MAX_FILES - 1)})
-    assert f"at most {MAX_FILES}" in shop.condition.message
+    assert f"at most {MAX_FILES}" in shop.condition().message
 
 
 def test_a_field_and_a_path_keep_the_name_that_they_had_first():
@@ -123,7 +123,7 @@ def test_a_field_and_a_path_keep_the_name_that_they_had_first():
     shop.cycles_come_to_rest()
     assert [hold.reason for hold in shop.plan.holds] == [Reason.NAME_CLASH]
     shop.patch(mail_TOKEN="new")
-    assert "'mail_TOKEN'" in shop.condition.message
+    assert "'mail_TOKEN'" in shop.condition().message
     assert shop.aliases()["shop_api_mail_TOKEN"] == "other"
 
 
@@ -154,7 +154,7 @@ def test_a_listed_file_whose_field_is_missing_comes_with_the_field():
     shop = Shop(listing("DB", "KEY"))
     shop.desired = replace(shop.desired, secrets=(listing("DB", "KEY", "MAIL"),))
     shop.cycles_come_to_rest()
-    assert shop.condition.reason == Reason.FIELD_MISSING
+    assert shop.condition().reason == Reason.FIELD_MISSING
     before = shop.tasks("db"), shop.tasks("pay")
     shop.patch(MAIL="new")
     assert shop.aliases()["shop_api_MAIL"] == "new"
@@ -183,7 +183,7 @@ def test_a_field_fails_sync_while_a_hand_made_secret_has_its_name(shop):
     shop.swarm.create_secret("shop_api_MAIL", Concealed(b"theirs"), {})
     shop.patch(MAIL="new")
     assert shop.sync("shop_api_MAIL") == Exit.HELD
-    assert "shop_api_MAIL is not the bridge's alias" in shop.condition.message
+    assert "shop_api_MAIL is not the bridge's alias" in shop.condition("shop_api_MAIL").message
     assert shop.swarm.value(shop.look().secret_by_lower_name["shop_api_mail"].id) == "theirs"
 
 
@@ -212,12 +212,10 @@ def test_a_field_does_not_take_the_place_of_a_hand_made_secret(name):
     assert shop.mounted("web")["/etc/key"] == "theirs"
     assert shop.sync("shop_api") == Exit.HELD
     (hold,) = (hold for hold in shop.plan.holds if hold.service == "web")
-    assert "the field 'tls'" in hold.message
+    assert "the field of shop_api_tls" in hold.message
 
     del shop.fields["tls"]
     shop.patch(web_tls="written")
-    Operator(shop.swarm, shop.desired, clock=shop.clock).approve("shop_api", "")
-    shop.cycles_come_to_rest()
     assert shop.mounted("web")["/etc/key"] == "theirs"
     assert shop.mounted("web")["shop_api_web_tls"] == "written"
 
@@ -234,9 +232,10 @@ def test_a_field_replaces_a_hand_made_secret_once_that_is_adopted(monkeypatch):
     monkeypatch.setattr("bridge.guard.rules.GuardRules.check_labels", lambda *_: None)
     shop = shop_with_hand_made("shop_api_tls")
     match = AdoptionMatch(shop.look().secret_by_lower_name["shop_api_tls"].id, may_remove=True)
-    Operator(shop.swarm, shop.desired, clock=shop.clock).adopt({"shop_api": [match]}, "")
+    Operator(shop.swarm, shop.desired, clock=shop.clock).adopt({"shop_api_tls": [match]}, "")
     shop.cycles_come_to_rest()
-    assert shop.mounted("web")["/etc/key"] == shop.aliases()["shop_api_tls"] == "written"
+    shop.patch(tls="written again")
+    assert shop.mounted("web")["/etc/key"] == shop.aliases()["shop_api_tls"] == "written again"
     assert shop.sync("shop_api") == Exit.DONE
 
 
@@ -263,36 +262,36 @@ def test_a_tree_makes_no_more_requests_at_rest_for_more_fields(paths):
     assert requests_at_rest(10) == requests_at_rest(1)
 
 
-def test_a_service_keeps_a_field_that_is_gone_even_after_an_approval(shop):
+def test_a_service_keeps_a_field_that_is_gone(shop):
     before = shop.tasks("pay")
     del shop.fields["KEY"]
     shop.patch(DB="db-2")
-    assert shop.condition.reason == Reason.CONTENT_DAMAGED
-    Operator(shop.swarm, shop.desired, clock=shop.clock).approve("shop_api", "")
-    shop.cycles_come_to_rest()
+    assert shop.condition("shop_api_KEY").reason == Reason.FIELD_MISSING
     assert shop.mounted("db") == {"DB": "db-2"}
     assert shop.tasks("pay") == before
     assert shop.sync("shop_api") == Exit.HELD
 
 
 def test_render_knows_the_mirrored_fields(shop):
-    (secret,) = with_mirrored_tree_secrets(shop.desired, shop.look()).secrets
-    assert set(secret.names.values()) == {"shop_api_DB", "shop_api_KEY"}
+    secrets = with_mirrored_tree_secrets(shop.desired, shop.look()).secrets
+    assert {secret.name for secret in secrets} == {"shop_api_DB", "shop_api_KEY"}
 
 
 @pytest.mark.parametrize("entry", [ENTRY, listing("DB", "KEY", "MAIL")], ids=["all", "listed"])
 def test_each_replaced_field_needs_a_test_even_if_no_service_mounts_it(entry):
-    shop = Shop(ENTRY)
+    shop = Shop(ENTRY if entry is ENTRY else listing("DB", "KEY"))
     shop.patch(MAIL="mail-1")
     shop.desired = replace(shop.desired, secrets=(entry,), verify=(Probe(services="*"),))
     shop.configure_rollout(skips_unchanged=False)
 
-    def is_tested_after(**fields):
+    def tested_after(**fields):
+        """Return the fields whose former values are freed after a test."""
         shop.patch(**fields)
-        outcome = current_outcome(shop.plan.conditions[0])
-        assert outcome.state == "done"
-        return outcome.tested
+        status = Status(shop.desired, shop.former, shop.plan).documents["secrets/shop_api"]
+        outcome = status.current_outcome
+        assert outcome.is_finished
+        return {name for value in outcome.freed for name in value.fields if outcome.tested}
 
-    assert is_tested_after(KEY="key-2")
-    assert not is_tested_after(MAIL="mail-2")
-    assert not is_tested_after(KEY="key-3", MAIL="mail-3")
+    assert tested_after(KEY="key-2") == {"KEY"}
+    assert not tested_after(MAIL="mail-2")
+    assert not tested_after(KEY="key-3", MAIL="mail-3")

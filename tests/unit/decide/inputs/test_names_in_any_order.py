@@ -81,10 +81,14 @@ class Folder(Bench):
         name = TREE.name_of(path.removeprefix("swarm/"))
         return self.entries_by_path.get(path) or TREE.secret(name, KvPath("", "kv", path))
 
+    def parts_of(self, path):
+        """Return the ordinary secrets that the path becomes."""
+        return [self.secret_of(path)]
+
     def write(self, path):
         """Write values that say where they are from."""
         number = self.vault.current(path) + 1
-        fields = (content.field for content in self.secret_of(path).content.by_file.values())
+        fields = (c.field for part in self.parts_of(path) for c in part.content.by_file.values())
         self.vault.put(path, {field: f"{path}:{field}:{number}" for field in fields})
         self.live.add(path)
 
@@ -96,8 +100,8 @@ class Folder(Bench):
         self.live.discard(path)
 
     def has_its_names(self, path):
-        secret, swarm = self.secret_of(path), self.look()
-        for file, alias in secret.aliases:
+        swarm = self.look()
+        for secret, (file, alias) in ((s, a) for s in self.parts_of(path) for a in s.aliases):
             holder = swarm.secret_by_lower_name.get(alias.lower())
             value = f"{path}:{secret.content.by_file[file].field}:{self.vault.current(path)}"
             if not holder or (holder.name, self.swarm.value(holder.id)) != (alias, value):
@@ -170,17 +174,23 @@ class FolderOfFields(Folder):
 
     def secret_of(self, path):
         name = TREE.name_of(path.removeprefix("swarm/"))
-        secret = self.entries_by_path.get(path) or FIELD_TREE.secret(name, KvPath("", "kv", path))
-        return secret.with_fields(self.fields[path])
+        return self.entries_by_path.get(path) or FIELD_TREE.secret(name, KvPath("", "kv", path))
+
+    def parts_of(self, path):
+        secret = self.secret_of(path)
+        if not secret.content.every_field:
+            return [secret]
+        return secret.secrets_of_fields(tuple(sorted(self.fields[path])))
 
     def write(self, path):
         self.fields.setdefault(path, set()).add(self.chance.choice(FIELDS))
         super().write(path)
 
     def drop_refused_fields(self, path):
-        versions = self.look().versions_of("default", self.secret_of(path).name)
-        own = (v.files for v in versions if v.identity.source.path == path)
-        self.fields[path] = set(next(own, ("x",)))
+        aliased = {v.secret for v in self.look().versions if v.identity.source.path == path}
+        aliased &= {alias.secret for alias in self.look().alias_by_id.values()}
+        own = {part.content.field for part in self.parts_of(path) if part.name in aliased}
+        self.fields[path] = own or {"x"}
         super().write(path)
 
     def explains(self, message):
@@ -210,9 +220,8 @@ def test_no_docker_name_serves_two_fields(seed):
         sources = folder.sources_by_alias()
         owners = {}
         for version in folder.look().versions:
-            for file in version.files:
-                source = version.identity.source, file
-                assert owners.setdefault(f"{version.secret}_{file}".lower(), source) == source
+            source = version.identity.source, version.field_of
+            assert owners.setdefault(version.secret.lower(), source) == source
 
 
 def test_a_file_does_not_get_the_name_of_an_earlier_version_of_another_file():

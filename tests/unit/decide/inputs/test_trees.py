@@ -235,11 +235,13 @@ def test_an_entry_of_the_configuration_goes_before_a_tree() -> None:
     assert _condition(plan, "shop_b").state == State.ROLLING
 
 
-def test_services_that_an_entry_leaves_behind_are_not_called_unused() -> None:
-    """The entry has the path now, under another name, and they are not rotated any more."""
+def test_a_secret_in_use_goes_on_rotating_beside_an_entry_for_its_path() -> None:
     desired = replace(_desired(), secrets=(wanted("db", path=KvPath("", "secret", "apps/a")),))
     plan = plan_of(desired, _world(["a"], [_api(has=("shop_a_v1",))], [_version("a")]))
-    assert "no longer in the configuration" in _condition(plan, "shop_a").message
+    assert _condition(plan, "shop_a").reason == Reason.UP_TO_DATE
+
+    plan = plan_of(desired, _world(["a"], [], [_version("a")]))
+    assert _condition(plan, "shop_a").reason == Reason.UNMAPPED
 
 
 def test_a_folder_that_may_not_be_listed_holds_up_no_other() -> None:

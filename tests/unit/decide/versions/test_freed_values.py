@@ -69,7 +69,8 @@ def test_files_show_a_move_from_a_version_that_cannot_be_read():
 def test_a_renamed_field_is_not_freed(form):
     app = App(form)
     app.put(DB_PASSWORD="db-1", JWT_SECRET="jwt-1", STRIPE="stripe-1")
-    app.run("approve app --wait")
+    if form != "all":  # there the other fields need no approval
+        app.run("approve app --wait")
     app.settle()
     assert app.revocable == set()
 

@@ -100,7 +100,7 @@ def test_dotenv_uses_the_simplest_safe_quoting(value: str, line: str) -> None:
         ({"A": f"{CANARY}'\\"}, "FormatCannotHold"),
         ({"A-B": CANARY}, "FormatCannotHold"),
         ({"1A": CANARY}, "FormatCannotHold"),
-        ({"A": 1}, "FieldNotText"),
+        ({"A": 1.5}, "FieldNotText"),
         ({"A": [CANARY]}, "FieldNotText"),
         ({}, "ContentEmpty"),
     ],

@@ -47,8 +47,8 @@ def test_json_reads_back_as_the_original_fields(fields: dict[str, Any]) -> None:
     ("fields", "reason"),
     [
         ({"user": CANARY}, "FieldMissing"),
-        ({"password": 7}, "FieldNotText"),
-        ({"password": True}, "FieldNotText"),
+        ({"password": 2**53}, "FieldNotText"),
+        ({"password": 0.5}, "FieldNotText"),
         ({"password": {"a": CANARY}}, "FieldNotText"),
         ({"password": None}, "FieldNotText"),
         ({"password": ""}, "ContentEmpty"),

@@ -4,11 +4,12 @@ The key is random. Neither it nor a digest leaves the process (I6).
 """
 
 import hashlib
+import json
 import secrets
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from bridge.model.content.fields import comparable_values
+from bridge.model.content.fields import comparable_values, has_value
 from bridge.model.content.values import MIN_COMPARED_LENGTH, credential_in, values_in
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.source import Identity, Source
@@ -43,6 +44,7 @@ class ValueDigests:
     def __init__(self) -> None:
         self._key = secrets.token_bytes()
         self._by_source: dict[Source, dict[Identity, Digests]] = {}
+        self._exact: dict[Identity, Mapping[str, bytes]] = {}
 
     def record(self, identity: Identity, fields: Mapping[str, object]) -> None:
         """Keep the digests of a version."""
@@ -50,6 +52,19 @@ class ValueDigests:
             values = comparable_values(fields)
             digests = {name: self._digest_of_field(text) for name, text in values.items()}
             self._by_source.setdefault(identity.source, {})[identity] = digests
+            # Without the right `patch`, `vault kv patch` stores the null that removes a field.
+            self._exact[identity] = {
+                name: self._digest(json.dumps(value, sort_keys=True)) if has_value(value) else b""
+                for name, value in fields.items()
+                if value is not None
+            }
+
+    def exact(self, identity: Identity) -> Mapping[str, bytes] | None:
+        """Return a digest of each whole field, in which even a newline counts; None if unread.
+
+        It is empty for a field without a value.
+        """
+        return self._exact.get(identity)
 
     def known(self, identity: Identity) -> Digests | None:
         """Return the digests of a version; None if this process has not read it."""
@@ -67,7 +82,7 @@ class ValueDigests:
             latest = self.versions_of(source)[:_MAX_WRITES] if source in configured else []
             for identity in versions.keys() - latest:
                 if identity not in mirrored:
-                    del versions[identity]
+                    del versions[identity], self._exact[identity]
             if not versions:
                 del self._by_source[source]
 

@@ -1,0 +1,72 @@
+"""Says which fields a command for a whole secret with ``files: all`` concerns."""
+
+from collections.abc import Container, Iterator, Mapping, Sequence
+
+from bridge.decide.versions.field_writes import numbers_without_change
+from bridge.decide.versions.late_writes import unmirrored_vault_versions
+from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.versions.documents import KvDocument
+from bridge.operate.refusal import RequestRefused
+
+VersionsByField = Mapping[str, Sequence[SecretVersion]]
+"""The versions of each field's secret, newest first."""
+
+
+def rollback_targets_of_fields(
+    name: str, to: int | str | None, by_field: VersionsByField, document: KvDocument | None
+) -> dict[str, int | str | None]:
+    """Return the secrets that a rollback of a whole path takes back, each with its ``to``.
+
+    Without ``to``, these are the fields that the latest write has replaced. Raises
+    ``RequestRefused``.
+    """
+    by_field = {secret: versions for secret, versions in by_field.items() if versions}
+    ahead = {s for s, versions in by_field.items() if unmirrored_vault_versions(document, versions)}
+    targets: dict[str, int | str | None]
+    if to is None:
+        targets = dict.fromkeys(sorted(ahead) or _replaced_last(by_field))
+    else:
+        targets = dict(_targets_at(to, by_field, ahead))
+    if not targets:
+        raise RequestRefused(
+            f"no field of {name} has such an earlier version",
+            hint=f"`vault-bridge status {name}` shows the version of each field",
+        )
+    return targets
+
+
+def _targets_at(
+    to: int | str, by_field: VersionsByField, ahead: Container[str]
+) -> Iterator[tuple[str, str]]:
+    """Yield each secret that was changed after a write, with its Docker secret at that time."""
+    numbers = {v.docker_name: v.identity.version for each in by_field.values() for v in each}
+    number = numbers.get(to, 0) if isinstance(to, str) else to
+    for secret, versions in by_field.items() if number else ():
+        is_later = secret in ahead or versions[0].identity.version > number
+        if is_later and (target := _version_at(number, versions)):
+            yield secret, target.docker_name
+
+
+def _replaced_last(by_field: VersionsByField) -> list[str]:
+    """Return the secrets that were changed by the latest write which is not rolled back."""
+    numbers = {}
+    for secret, versions in by_field.items():
+        kept = [version for version in versions if not version.rolled_back]
+        if len(kept) > 1 and kept[0].since:
+            numbers[secret] = kept[0].since.version
+    return [secret for secret, number in numbers.items() if number == max(numbers.values())]
+
+
+def _version_at(number: int, versions: Sequence[SecretVersion]) -> SecretVersion | None:
+    """Return the version with the bytes that a field had in a write; None if it was added later."""
+    later = [version for version in versions if version.identity.version > number]
+    if len(later) == len(versions) and versions[-1].since is None:
+        return None
+    quiet = {each for version in later for each in numbers_without_change(version)}
+    for version in versions[len(later) :][:1]:
+        if not later or quiet.issuperset(range(version.identity.version + 1, number + 1)):
+            return version
+    raise RequestRefused(
+        f"the swarm has no version of {versions[0].secret} with its value of version {number}",
+        hint="roll each field back by its own name",
+    )
