@@ -169,6 +169,6 @@ def test_a_server_needs_a_node_even_before_it_has_a_task():
 
 
 def test_the_cause_names_only_nodes_that_fit_and_only_a_few():
-    nodes = [replace(ACTIVE, unavailable="drained"), *[PAUSED] * 5]
+    nodes = [replace(ACTIVE, unavailable="drained"), *[PAUSED] * 7]
     why = why_unschedulable(replace(API, constraints=ON_PAUSED), [], nodes).why
-    assert (why.count(ACTIVE.name), why.count(PAUSED.name), "2 more" in why) == (0, 3, True)
+    assert (why.count(ACTIVE.name), why.count(PAUSED.name), "2 more" in why) == (0, 5, True)
