@@ -394,11 +394,13 @@ def _with_new_task_failures(
             continue
         if _is_task_of_former_release(task, service, progress):
             continue  # a faulty release goes on failing until its correction has replaced it
-        life = now - before.up_since.get(task.id, now)
+        # It has ended between the two observations, whatever its node's clock says.
+        ended = min(now, max(task.state_at, before.read_at))
+        life = ended - before.up_since.get(task.id, ended)
         is_of_update = (
             service.update in UPDATE_IN_PROGRESS and not 0 < task.created < service.update_started
         )
-        if is_of_update and life <= service.monitor + MAX_OBSERVATION_GAP:
+        if is_of_update and life <= service.monitor:
             continue  # the service's own `failure_action` applies
         if watch.crashed_at is None and has_proof and life >= settings.bake:
             watch = replace(watch, crashed_at=now)  # as when its database restarts
