@@ -1,4 +1,4 @@
-"""The table of ordinary days; ``docs/design/ordinary-days.md`` explains it.
+"""The table of ordinary days; ``README.md`` explains it.
 
 A row's name seeds Swarm's races, so a row always takes the same course, and its twin draws the same
 luck. Each race goes the harmful way half of the time. The models and the unit tests give no seed.

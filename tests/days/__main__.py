@@ -64,6 +64,7 @@ def main(arguments=None):
     )
     parser.add_argument("--crowds", action="store_true", help="draw rows with seven services")
     parser.add_argument("--together", action="store_true", help="draw rows with a pair or a burst")
+    parser.add_argument("--prechecks", action="store_true", help="draw rows with a precheck")
     parser.add_argument("--save", type=Path, metavar="FILE", help="write each row's outcome")
     parser.add_argument("--compare", type=saved_run, nargs=2, metavar=("BEFORE", "AFTER"))
     options = parser.parse_args(arguments)
@@ -77,7 +78,9 @@ def main(arguments=None):
             options.save.touch()  # a wrong path must not show only after the run
     except (ValueError, OSError) as error:
         parser.error(str(error))
-    random_rows = drawn(options.seed, crowds=options.crowds, together=options.together)
+    random_rows = drawn(
+        options.seed, crowds=options.crowds, together=options.together, prechecks=options.prechecks
+    )
     rows = named or list(islice(random_rows, options.count))
     shows_timelines = len(rows) == len(options.rows)
     outcomes = play_all(

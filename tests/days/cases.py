@@ -3,6 +3,10 @@
 from tests.days.rows import Row
 
 CASES = {
+    "a precheck keeps a typo from all tasks": "wrong,shared,precheck",
+    "so does one that has to wait for its server": "pool,wrong,away-2m,precheck",
+    "a refused value is tried again": "accepts-late",
+    "a service that is down waits for no precheck": "revoked,unreachable",
     "scaling restarts no proof": "check-30-30-3,leak,scaling,after-10s",
     "another secret waits only for the bake": "check-30-10-10,unhealthy,second-key-revoked",
     "a rollback that is starting acquits nothing": (

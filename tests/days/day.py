@@ -13,7 +13,7 @@ from bridge.model.reasons import State
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
 from tests.days.record import Record, Second, Task, Update
-from tests.days.rows import BURST, LATE_KEY, OUTAGES
+from tests.days.rows import BURST, LATE_ACCEPTANCE, LATE_KEY, OUTAGES, UNREACHABLE
 from tests.days.shown import Sidecar
 from tests.days.stack import HALVES, SLOW_NEIGHBOUR, SLOW_TASKS, Stack, text_of
 from tests.support.fakes import Clock, FakeSwarm
@@ -81,6 +81,7 @@ class Day:
         self._is_corrected = False
         self._disturbed_until = 0
         self._unseen = []
+        self._tried = set()
         self._waits = {}
         self._waited = None
         self._down_for = Counter()
@@ -115,6 +116,7 @@ class Day:
             bridge.clock.now += 1200
             bridge.seconds_pass(2)
         bridge.swarm.seen_update = self._note_update
+        bridge.ask_database = self._answer_precheck
 
     # --- the database ----------------------------------------------------------------------------
 
@@ -123,10 +125,22 @@ class Day:
             return True
         if self._leases.database_away or service in self.locked_out:
             return False
+        if self._is_yet_to_accept() and "db1" not in values:
+            return False
         is_tolerant = (self.row.neighbour, service) == ("tolerant", "api")
         if any(map(self.row.is_wrong, values)) and not is_tolerant:
             return False
         return self.revoked.isdisjoint(values)
+
+    def _is_yet_to_accept(self):
+        return self.row.precheck == "accepts-late" and 0 <= self.at < LATE_ACCEPTANCE
+
+    def _answer_precheck(self, value):
+        self._tried.add(value)
+        is_cut_off = self.row.precheck == "unreachable" and self.at < UNREACHABLE
+        if is_cut_off or self._leases.database_away:
+            return None
+        return self._logs_in("the bridge", {value})
 
     def _logs_in_with_lease(self, service, values):
         needs_user = self.row.is_leased and service != "slow"
@@ -148,6 +162,8 @@ class Day:
             self._plan(at, "db is written again", partial(self._rotate, "db", False))
         if row.has_pair:
             self._plan_renewal()
+        if row.precheck == "unreachable":
+            self._disturbed_until = UNREACHABLE
         if row.neighbour.startswith("second-key"):
             revokes = row.neighbour.endswith("revoked")
             self._plan(40, "key is rotated", partial(self._rotate, "key", revokes))
@@ -156,7 +172,9 @@ class Day:
             self._plan(-row.time_to_fail - 60, "the neighbour breaks", breaks)
         elif row.neighbour == "slow":
             self._plan(-30, "other is rotated", partial(self._rotate, "other", False))
-            self._disturbed_until = SLOW_TASKS * SLOW_NEIGHBOUR.time_to_start
+            self._disturbed_until = max(
+                self._disturbed_until, SLOW_TASKS * SLOW_NEIGHBOUR.time_to_start
+            )
 
     def _plan_renewal(self):
         if self.row.pair == "late-key":
@@ -317,6 +335,8 @@ class Day:
             wanted["db"] = Exit.ROLL_FAILED
             if self.row.is_leased and any(w[1:] == ("db", wanted["db"]) for w in self.record.waits):
                 wanted["db"] = self._waits["db"]  # the next credential is another rotation
+            if self.row.has_precheck and self.bridge.holds_refused_value():
+                wanted["db"] = Exit.HELD
         return self._waits == wanted
 
     def pass_second(self):
@@ -337,7 +357,10 @@ class Day:
     def _rotate_twin(self):
         mirrored = {raw["Spec"]["Name"] for raw in self.stack.swarm.stored_secrets().values()}
         for values in sorted(self._unseen, key=list):
-            if all(value.replace(name, f"{name}_v") in mirrored for name, value in values.items()):
+            names = {value.replace(name, f"{name}_v") for name, value in values.items()}
+            # Somebody without a precheck would wait for no answer.
+            is_tried = self._tried.issuperset(values.values()) and not self._is_yet_to_accept()
+            if names <= mirrored or is_tried:
                 self._unseen.remove(values)
                 self.twin.rotate_by_hand(values)
 

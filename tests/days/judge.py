@@ -26,6 +26,7 @@ def breaches(record):
         no_harm,
         a_harmless_burst,
         one_try,
+        a_harmless_typo,
         no_needless_rollback,
         an_end,
         an_alarm,
@@ -116,6 +117,19 @@ def one_try(record):
     for (name, values), count in tries.items():
         if count > 1 and name in _healthy_services(record):
             yield Breach("one try", f"{name} gets the wrong value {values} {count} times")
+
+
+def a_harmless_typo(record):
+    """Find a wrong value that passes its precheck, although every service is up."""
+    row = record.row
+    for update in record.updates if row.has_precheck else ():
+        if any(map(row.is_wrong, update.after)):
+            before = (
+                s for seconds in record.seconds.values() for s in seconds if s.at <= update.at
+            )
+            if all(second.works for second in before):
+                yield Breach("a typo", f"at {update.at}, {update.service} gets a wrong value")
+            return
 
 
 def no_needless_rollback(record):

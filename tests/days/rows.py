@@ -30,6 +30,10 @@ BURST = (0, 4, 8)
 
 LATE_KEY = 60
 
+UNREACHABLE, LATE_ACCEPTANCE = 300, 45
+"""Seconds from the write in which the bridge cannot ask the database, or nobody can log in with the
+new value."""
+
 DIMENSIONS = {
     "tasks": tuple(TASKS),
     "update": tuple(UPDATES),
@@ -48,10 +52,12 @@ DIMENSIONS = {
     "operator": ("waits", "forces", "redeploys"),
     "pair": ("no-pair", "pair", "two-paths", "late-key"),
     "writes": ("one-write", "burst", "typos"),
+    "precheck": ("no-precheck", "precheck", "unreachable", "accepts-late"),
 }
 """Each value has a word of its own. A row's name leaves out the first of each dimension."""
 
 TOGETHER = ("pair", "writes")
+ON_REQUEST = (*TOGETHER, "precheck")
 """Dimensions that are drawn only on request, so that a seed's other rows stay comparable.
 
 A certificate and its key are renewed with ``db``: by one write, in two paths at once, or with the
@@ -82,6 +88,7 @@ class Row:
     operator: str
     pair: str = "no-pair"
     writes: str = "one-write"
+    precheck: str = "no-precheck"
 
     @classmethod
     def named(cls, name):
@@ -101,7 +108,7 @@ class Row:
             return False
         if self.neighbour == "tolerant" and self.value != "wrong":
             return False
-        if self.has_burst and self.is_leased:
+        if (self.has_burst or self.has_precheck) and self.is_leased:
             return False
         if (self.writes, self.value) == ("typos", "wrong"):
             return False  # that is a wrong burst
@@ -114,6 +121,10 @@ class Row:
     @property
     def has_burst(self):
         return self.writes != "one-write"
+
+    @property
+    def has_precheck(self):
+        return self.precheck != "no-precheck"
 
     @property
     def has_second_secret(self):
@@ -184,12 +195,17 @@ def is_split(values):
     return {"crt1", "pem2"} <= set(values) or {"crt2", "pem1"} <= set(values)
 
 
-def drawn(seed, *, crowds=False, together=False):
-    """Yield random rows, without an end. With ``together``, each has a pair or a burst."""
+def drawn(seed, *, crowds=False, together=False, prechecks=False):
+    """Yield random rows, without an end.
+
+    With ``together``, each has a pair or a burst. With ``prechecks``, each has a precheck.
+    """
     chance = random.Random(seed)
     dimensions = DIMENSIONS | {"neighbour": CROWDS} if crowds else DIMENSIONS
-    if not together:
-        dimensions = {name: values for name, values in dimensions.items() if name not in TOGETHER}
+    left_out = ["precheck"] if together else ON_REQUEST
+    dimensions = {name: values for name, values in dimensions.items() if name not in left_out}
+    if prechecks:
+        dimensions["precheck"] = DIMENSIONS["precheck"][1:]
     while True:
         row = Row(**{name: chance.choice(values) for name, values in dimensions.items()})
         if row.can_exist and together == (row.has_pair or row.has_burst):
@@ -198,7 +214,7 @@ def drawn(seed, *, crowds=False, together=False):
 
 def pairs_in(row):
     values = (
-        v for name, v in vars(row).items() if name not in TOGETHER or v != DIMENSIONS[name][0]
+        v for name, v in vars(row).items() if name not in ON_REQUEST or v != DIMENSIONS[name][0]
     )
     return set(combinations(values, 2))
 

@@ -1,5 +1,6 @@
 """A bridge with the settings that `init` writes, and the outputs that its users see."""
 
+from concurrent.futures import Future
 from unittest.mock import patch
 
 from bridge.decide.cycle import decide
@@ -15,6 +16,7 @@ from bridge.model.configuration.desired import (
     LeaseRules,
     Mapping,
 )
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
@@ -24,6 +26,7 @@ from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
 from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal
+from bridge.servers.prechecks import PrecheckFailure
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.days.stack import HALVES, secrets_by_service, text_of
@@ -39,9 +42,14 @@ LONGEST_SLEEP = 10
 ALERT_RANGE = 120
 """The range of ``VaultBridgeRollFailed``, in seconds."""
 
+PRECHECK = Precheck(engine=Engine.REDIS, host="db", port=6379, user_field="")
+
 
 class Sidecar(Bench):
     """The bridge of one row.
+
+    Attributes:
+        ask_database: Returns whether the database accepts a value; None if it cannot be asked.
 
     Args:
         checks_reuse: Whether each reused result is also computed anew.
@@ -54,6 +62,7 @@ class Sidecar(Bench):
     def __init__(self, row, *, checks_reuse, guesses_workers=False, one_at_a_time=False):
         super().__init__()
         self.away_until = 0.0
+        self.ask_database = lambda _value: True
         self._checks_reuse = checks_reuse
         self._alerted_until = {}
         self._has_written = True
@@ -82,6 +91,21 @@ class Sidecar(Bench):
             patch("tests.model.harness.process.CheckedView", lambda _: ViewWithVersionsAndKinds()),
         ):
             return super().process(name)
+
+    def cycle(self):
+        with patch.multiple(
+            "bridge.apply.prechecks", start_in_thread=_at_once, try_value=self._try
+        ):
+            return super().cycle()
+
+    def _try(self, precheck, fields):
+        accepts = self.ask_database(fields[precheck.password_field])
+        return None if accepts else PrecheckFailure("no login", is_refusal=accepts is not None)
+
+    def holds_refused_value(self):
+        verdict = self.look().verdicts.get("db")
+        is_held = any(each.reason == Reason.PRECHECK_FAILED for each in self.plan.conditions)
+        return is_held and bool(verdict and verdict.tries.refused)
 
     def store(self, values):
         """Write the values of some secrets, by one write to each path; return the paths."""
@@ -113,6 +137,10 @@ class Sidecar(Bench):
         if now < self.away_until:
             return False
         is_due = self._has_written or now - self._latest_cycle_at >= LONGEST_SLEEP
+        if any(secret.prechecks for secret in self.desired.secrets):  # its answer causes no event
+            is_due |= any(
+                c.reason in (Reason.NEW_VERSION, Reason.VERIFYING) for c in plan.conditions
+            )
         if self.swarm.contents() != self._contents_after_cycle:
             # Tasks cause no event, so only a bridge that has work in progress reads them at once.
             events = self.swarm.take_events()
@@ -173,6 +201,12 @@ class Sidecar(Bench):
         return WaitGoal(f"kv/{path}", version, version, until_unused=True)
 
 
+def _at_once(call):
+    result = Future()
+    result.set_result(call())
+    return result
+
+
 def _entry(row, name, services):
     shares_a_path = name in HALVES and row.pair == "pair"
     source = {"source": KvPath("", "kv", "tls" if shares_a_path else name)}
@@ -183,5 +217,6 @@ def _entry(row, name, services):
         content=Content(format=Format.RAW, field=name if name in HALVES else "password"),
         services=tuple(Mapping(service, (FileFields(name),)) for service in services),
         aliases=() if row.secret == "no-alias" else (("", name),),
+        prechecks=(PRECHECK,) if name == "db" and row.has_precheck else (),
         **source,
     )
