@@ -54,7 +54,7 @@ rollout:
   settle_max: 5m            # the longest delay that `settle` may cause
   # bake: 30s               # how long all tasks must stay up on a new version; one must outlast its health check
   timeout: 10m              # a rollout fails after this long without progress
-  on_failure: service       # or all: after a failure, roll back every service that has the version
+  on_failure: all           # or service: roll back only the service that has failed
   on_unchanged: skip        # or roll: restart a service even if a new KV version changes none of its files
   on_drift: repair          # or hold: if somebody changes a service's secret, leave it until the next version
   guess_workers: false      # or true: a service that keeps exiting with 0 is a worker even without a `kind`

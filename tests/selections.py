@@ -59,6 +59,7 @@ SIMULATIONS = frozenset(
         "decide/rollout/situations/test_joint_retries.py",
         "decide/rollout/situations/test_own_outage.py",
         "decide/rollout/test_confirmation.py",
+        "decide/rollout/test_untested_values.py",
         "decide/services/test_health_stops.py",
         "decide/services/test_start_times.py",
         "decide/test_clean_up.py",

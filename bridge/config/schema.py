@@ -368,10 +368,11 @@ class Rollout(Model):
     """How many services are updated at the same time. A percentage such as `25%` refers to the
     services that are being rolled, and means at least one. The default is 5, or 25% if that is
     more. The next service starts once all tasks of one run the new version, and one task has done
-    so for the service's `monitor` period. To wait for `bake`, use `canary` or `waves`.
+    so for the service's `monitor` period.
     """
     start_with_one: bool = _ROLLOUT.starts_with_one
-    """Whether only one service at a time gets a new version, until all tasks of one run it. After
+    """Whether only one service at a time gets a new version, until all tasks of one run it. For a
+    KV value that has passed no `precheck`, one of them must also have stayed up for `bake`. After
     that, `max_in_flight` alone decides. Repairs and rollbacks are exempt.
     """
     settle: Duration = _ROLLOUT.settle
@@ -385,7 +386,10 @@ class Rollout(Model):
     timeout: Interval = _ROLLOUT.timeout
     """A rollout fails after this long without another task running on the new version."""
     on_failure: Literal["service", "all"] = "all" if _ROLLOUT.rolls_back_all else "service"
-    """Whether a version that failed is set aside for the failing service, or for all."""
+    """Which services are rolled back when one has failed on a version: only that one, or all that
+    have it. A value that has passed its `precheck`, or that Vault has issued, is always set aside
+    only where it has failed.
+    """
     on_drift: Literal["repair", "hold"] = "hold" if _ROLLOUT.holds_drift else "repair"
     """What happens if somebody gives a service another version. `repair` changes it back. `hold`
     leaves it until the next version or `retry`.

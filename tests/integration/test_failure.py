@@ -60,11 +60,9 @@ def _deploy(lab, cases, rollout, command=POISON, **container):
     ("cases", "rollout"),
     [
         (_FEW, {"max_in_flight": 3}),
-        (_FEW[:2], {"max_in_flight": 3, "on_failure": "all"}),
         pytest.param(_ALL, {"max_in_flight": 12}, marks=_STORM),
-        pytest.param(_ALL, {"max_in_flight": 12, "on_failure": "all"}, marks=_STORM),
     ],
-    ids=["few", "two-all", "twelve", "twelve-all"],
+    ids=["few", "twelve"],
 )
 def test_poisoned_version_is_rolled_back_and_not_retried(
     lab: Lab, cases: list[tuple[str, int, str]], rollout: dict[str, Any]

@@ -11,7 +11,7 @@ from tests.support.processes import eventually
 @pytest.mark.parametrize("action", ["rollback", "continue"])
 def test_next_service_starts_as_soon_as_the_engine_completes(lab: Lab, action: str) -> None:
     """Monitor is not awaited twice: the engine has already watched the tasks that long."""
-    lab.settings(rollout={"bake": "1h", "max_in_flight": 1})
+    lab.settings(rollout={"bake": "1h", "max_in_flight": 1, "start_with_one": False})
     lab.secret("db", {"first": {"target": "db"}, "second": {"target": "db"}})
     update = {"FailureAction": action, "Order": "stop-first", "Monitor": 10_000_000_000}
     for service in ("first", "second"):

@@ -6,8 +6,6 @@ service had its turn at once. A forecast is never carried out: each cycle decide
 own observation.
 """
 
-import heapq
-from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import ceil
@@ -111,9 +109,7 @@ def forecast_changes(
         waiting=tuple(_conditions_of_waiting_secrets(next_plan.conditions, reported, created)),
         notices=(*plan.notices, *_notices_for_held_secrets(plan)),
         conditions=plan.conditions,
-        duration=estimated_seconds_for_all_rollouts(
-            changes, world.swarm, desired.rollout, followers
-        ),
+        duration=estimated_seconds_for_all_rollouts(changes, world.swarm, desired, followers),
         starts_with_one=any(change.id in followers for change in changes),
     )
 
@@ -517,7 +513,7 @@ _TASKLESS_UPDATE_SECONDS = 1.0
 
 
 def estimated_seconds_for_all_rollouts(
-    changes: Iterable[Change], swarm: SwarmView, rollout: Rollout, followers: Collection[str]
+    changes: Iterable[Change], swarm: SwarmView, desired: Desired, followers: Collection[str]
 ) -> float:
     """Estimate the seconds until all rollouts have baked, if none fails or is held.
 
@@ -528,52 +524,79 @@ def estimated_seconds_for_all_rollouts(
         followers: Ids of the services that ``start_with_one`` makes wait for a first service.
     """
     rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
-    turns = _Turns(swarm, rollout.max_services_in_flight(len(rolls)), followers)
+    rollout = desired.rollout
+    prechecked = {
+        secret.name for secret in desired.secrets if secret.prechecks and not secret.leased
+    }
+    untested = {s.name for s in desired.secrets if not (s.prechecks or s.leased)}
+    limit = rollout.max_services_in_flight(len(rolls))
+    turns = _Turns(swarm, limit, followers, dict.fromkeys(untested, rollout.bake))
     duration = 0.0
     for wave in group_by_key((roll.wave, roll) for roll in rolls).values():
         duration += max(
-            start + _seconds_until_baked(service, rollout) for service, start in turns.play(wave)
+            start
+            + _seconds_until_baked(
+                swarm.service_by_id[roll.id],
+                rollout,
+                is_prechecked=prechecked.issuperset(roll.secrets),
+            )
+            for roll, start in turns.play(wave)
         )
     return duration
 
 
 class _Turns:
-    """Plays one wave after the other, and remembers which secrets have had their first service."""
+    """Plays one wave after the other, and remembers which secrets have had their first service.
 
-    def __init__(self, swarm: SwarmView, max_in_flight: int, followers: Collection[str]) -> None:
+    Args:
+        bakes: For each untested secret, the seconds for which a first task must run it.
+    """
+
+    def __init__(
+        self,
+        swarm: SwarmView,
+        max_in_flight: int,
+        followers: Collection[str],
+        bakes: Mapping[str, float],
+    ) -> None:
         self._swarm = swarm
         self._max_in_flight = max_in_flight
         self._followers = followers
-        self._updating: Counter[str] = Counter()
-        self._finished: set[str] = set()
+        self._bakes = bakes
+        self._opens_at: dict[str, float] = {}
+        self._tried: set[str] = set()
 
-    def play(self, wave: Sequence[Change]) -> Iterator[tuple[Service, float]]:
-        """Yield each service of a wave, with the second at which its update starts."""
+    def play(self, wave: Sequence[Change]) -> Iterator[tuple[Change, float]]:
+        """Yield each update of a wave, with the second at which it starts."""
+        self._opens_at = dict.fromkeys(self._tried, 0.0)
         waiting = list(wave)
-        in_flight: list[tuple[float, str, Change]] = []
+        ends: list[float] = []
         now = 0.0
-        while waiting or in_flight:
-            if len(in_flight) < self._max_in_flight and (roll := self._take_next(waiting)):
-                service = self._swarm.service_by_id[roll.id]
-                heapq.heappush(in_flight, (now + _seconds_in_flight(service), roll.id, roll))
-                self._updating.update(roll.secrets)
-                yield service, now
-                continue
-            now, service_id, roll = heapq.heappop(in_flight)
-            service = self._swarm.service_by_id[service_id]
-            self._updating.subtract(roll.secrets)
-            if service.desired_tasks and not service.is_job:
-                self._finished.update(roll.secrets)
+        while waiting:
+            ends = [end for end in ends if now < end]
+            due = (roll for roll in waiting if not self._is_behind_first_service(roll, now))
+            if len(ends) < self._max_in_flight and (roll := next(due, None)):
+                waiting.remove(roll)
+                ends.append(self._start(roll, now))
+                yield roll, now
+            else:
+                now = min(at for at in (*ends, *self._opens_at.values()) if now < at)
 
-    def _take_next(self, waiting: list[Change]) -> Change | None:
-        """Remove and return the first update that need not wait for a first service."""
-        for index, roll in enumerate(waiting):
-            is_behind_first = any(
-                self._updating[secret] and secret not in self._finished for secret in roll.secrets
-            )
-            if not (is_behind_first and roll.id in self._followers):
-                return waiting.pop(index)
-        return None
+    def _is_behind_first_service(self, roll: Change, now: float) -> bool:
+        opens_at = (self._opens_at.get(secret, 0.0) for secret in roll.secrets)
+        return roll.id in self._followers and any(now < at for at in opens_at)
+
+    def _start(self, roll: Change, now: float) -> float:
+        """Return when an update that starts now gives up its place."""
+        service = self._swarm.service_by_id[roll.id]
+        end = now + _seconds_in_flight(service)
+        for secret in set(roll.secrets) - self._tried:
+            self._opens_at[secret] = end
+            if service.desired_tasks and not service.is_job:
+                first, _ = _seconds_until_first_and_last_task(service)
+                self._opens_at[secret] = max(end, now + first + self._bakes.get(secret, 0.0))
+                self._tried.add(secret)
+        return end
 
 
 def _seconds_in_flight(service: Service) -> float:
@@ -584,12 +607,13 @@ def _seconds_in_flight(service: Service) -> float:
     return max(first + service.monitor, last)
 
 
-def _seconds_until_baked(service: Service, rollout: Rollout) -> float:
+def _seconds_until_baked(service: Service, rollout: Rollout, *, is_prechecked: bool) -> float:
     """Estimate the seconds from the start of a service's update to the end of bake and proof."""
     if service.is_job or not service.desired_tasks:
         return _TASKLESS_UPDATE_SECONDS + rollout.bake
     first, last = _seconds_until_first_and_last_task(service)
-    proved = first + rollout.bake_and_proof_seconds(service.may_be_unhealthy_after)
+    unhealthy_after = service.unhealthy_after if is_prechecked else service.may_be_unhealthy_after
+    proved = first + rollout.bake_and_proof_seconds(unhealthy_after)
     # The bake begins with the last task, but does not end before Swarm's update.
     return max(proved, last + rollout.bake, last + _seconds_after_last_task(service))
 

@@ -19,10 +19,12 @@ from dataclasses import replace
 
 from bridge.decide.context import Context, backoff_of, hold_for_backoff
 from bridge.decide.rollout.binding.bindings import waves_for
+from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.records import label_writes_before_update
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.jobs import update_to_start_forced_job
 from bridge.decide.services.observed import is_bridge_service
+from bridge.decide.services.trials import has_baked_between_deploys
 from bridge.decide.versions.databases import seems_database
 from bridge.model.configuration.desired import wave_index_of
 from bridge.model.cycle.actions import Chain, RollService, service_id_in_backoff_key
@@ -402,14 +404,15 @@ def _reason_to_return_to_version_it_had(
 
 
 class FirstServices:
-    """``rollout.start_with_one``: one service at a time gets a version, until one has finished.
+    """``rollout.start_with_one``: one service at a time gets a version, until one has tried it.
 
     Say that ten services are due for `db_v2`. `api` is updated alone, so a typo reaches only `api`.
-    Once `api` has given up its place, ``max_in_flight`` alone limits the other nine.
+    Once `api` has given up its place, and one of its tasks has run `db_v2` for the bake,
+    ``max_in_flight`` alone limits the other nine. They do not wait for that bake if the value is
+    known to be right, or if their change is urgent.
 
-    Unlike a canary, the first service is not chosen, and nobody waits for its bake. A service waits
-    only for an update that is in flight, never for one that is merely due. So two services cannot
-    wait for each other, and no version is slower than with ``max_in_flight: 1``.
+    Unlike a canary, the first service is not chosen. A service waits only for one whose tasks are
+    trying the version, never for one that is merely due. So two cannot wait for each other.
 
     Args:
         in_flight: Ids of the services that count towards ``max_in_flight``.
@@ -423,14 +426,15 @@ class FirstServices:
         unanswered: Collection[str],
     ) -> None:
         self._updating: defaultdict[str, list[str]] = defaultdict(list)
-        self._has_finished: dict[str, bool] = {}
+        self._updated: defaultdict[str, list[ServiceRollout]] = defaultdict(list)
+        self._has_been_tried: dict[str, bool] = {}
         for rollout in rollouts:
             service = rollout.service
             for change in rollout.status.changes:
                 if service.id in in_flight:
                     self._updating[change.version.id].append(service.name)
                 elif _has_finished_update_to(change.version, rollout):
-                    self._has_finished[change.version.id] = True
+                    self._updated[change.version.id].append(rollout)
             if service.id in unanswered and service.id in in_flight:
                 # Its spec may not show the version yet, but the record precedes the update.
                 for binding in rollout.bindings.values():
@@ -447,21 +451,28 @@ class FirstServices:
         """Return why the service's next update waits for a first service; None if it need not."""
         for binding in rollout.ready:
             version = binding.candidate
-            if version is None or self._has_any_service_finished(version):
+            if version is None or self._has_any_service_tried(version):
                 continue
-            for name in self._updating[version.id]:
+            updated = [first.service.name for first in self._updated[version.id]]
+            is_urgent = is_exempt_from(Gate.BAKE, binding)
+            if updated and (is_urgent or binding.is_known_to_be_right(version)):
+                continue
+            for name in (*updated, *self._updating[version.id]):
                 if name != rollout.service.name:
                     return f"waiting for {name}, the first service to get {version.docker_name}"
         return None
 
-    def _has_any_service_finished(self, version: SecretVersion) -> bool:
-        if version.id not in self._has_finished:
+    def _has_any_service_tried(self, version: SecretVersion) -> bool:
+        if version.id not in self._has_been_tried:
             # A service that was skipped has kept its tasks, and may not take the file that changed.
-            self._has_finished[version.id] = any(
+            has_baked = any(
                 version.has_baked(service_id) and version.service_updated_at(service_id) is not None
                 for service_id in version.about
             )
-        return self._has_finished[version.id]
+            self._has_been_tried[version.id] = has_baked or any(
+                _has_a_task_run_for_the_bake(version, first) for first in self._updated[version.id]
+            )
+        return self._has_been_tried[version.id]
 
 
 def _has_finished_update_to(version: SecretVersion, rollout: ServiceRollout) -> bool:
@@ -471,4 +482,12 @@ def _has_finished_update_to(version: SecretVersion, rollout: ServiceRollout) -> 
         return False
     if version.is_quarantined_for(service.id) or rollout.health.is_down:
         return False
-    return rollout.runs_on(version)
+    return rollout.runs_on(version) or bool(status.resting and rollout.observed.progress.good)
+
+
+def _has_a_task_run_for_the_bake(version: SecretVersion, rollout: ServiceRollout) -> bool:
+    context, watch = rollout.context, rollout.observed.watch
+    # No task of a worker gets that old, but its regular runs do not interrupt the watch.
+    if min((watch.since, *watch.up_since.values())) + context.rollout.bake <= context.now:
+        return True
+    return has_baked_between_deploys(rollout.service, version, context)

@@ -7,7 +7,6 @@ from bridge.decide.context import Context
 from bridge.decide.decision import Decision, each_action_in_own_chain, merge_decisions
 from bridge.decide.hand_made import record_hand_made_names
 from bridge.decide.rollout.assessing.first_tasks import (
-    quarantine_failed_alias_version,
     quarantine_on_first_task_failure,
 )
 from bridge.decide.rollout.assessing.proof import version_ready_to_mark_good
@@ -17,6 +16,7 @@ from bridge.decide.rollout.confirmation import (
     services_blocking_confirmation,
     unconfirmed_version_message,
 )
+from bridge.decide.rollout.judging.all_services import quarantine_failed_versions_for_all
 from bridge.decide.rollout.judging.records import (
     drop_abandoned_rollout_records,
     drop_obsolete_blocked_labels,
@@ -97,7 +97,7 @@ def _plan_labels_and_pruning_of_secret(
     marks = (
         *good,
         *quarantine_on_first_task_failure(target, rollouts, context),
-        *quarantine_failed_alias_version(target, rollouts, context),
+        *quarantine_failed_versions_for_all(target, rollouts, context),
         *drop_abandoned_rollout_records(target, rollouts, context),
         *drop_records_of_failed_versions_never_run(target, rollouts),
         *drop_labels_of_completed_requests(target, rollouts, context),

@@ -504,8 +504,8 @@ class Rollout:
         bake: How long all tasks of a service must stay up on a version to prove it.
         timeout: The longest time in which no further task comes up on the new version. After that
             the rollout fails.
-        rolls_back_all: Whether a version that fails on one service is quarantined for all, so that
-            they all roll back.
+        rolls_back_all: Whether all services roll back from an untested value that has failed on
+            one.
         windows: The times at which rollouts may start; empty for any time.
         holds_drift: Whether a service that somebody else moved to another version is left there.
         skips_unchanged: Whether a service keeps its tasks if a new version changes none of its
@@ -516,7 +516,7 @@ class Rollout:
             the field applies.
         guesses_workers: Whether a service of unknown kind counts as a worker.
         starts_with_one: Whether only one service at a time gets a version, until some service has
-            finished its update to it.
+            tried it.
     """
 
     max_in_flight: int = 5
@@ -526,7 +526,7 @@ class Rollout:
     settle_max: float = 300.0
     bake: float = DEFAULT_BAKE
     timeout: float = 600.0
-    rolls_back_all: bool = False
+    rolls_back_all: bool = True
     windows: tuple[Window, ...] = ()
     holds_drift: bool = False
     skips_unchanged: bool = True

@@ -67,7 +67,7 @@ def _remarks_below_summary(forecast: Forecast, max_in_flight: int) -> Iterator[s
     if any(change.wave for change in forecast.changes):
         yield "Each wave begins when the version is good for the one before."
     if forecast.starts_with_one:
-        yield "A new version goes to one service first, and to the others once that update is done."
+        yield "A new version goes to one service first, and to the others once it runs there."
     is_queued = forecast.counts["roll"] > max_in_flight
     if is_queued:
         at_once = counted(max_in_flight, "service")

@@ -182,7 +182,7 @@ def _hold_until_spec_has_run(rollout: ServiceRollout) -> Iterator[Hold]:
 
     Say that `api` works on `db_v1`, and the typo `db_v2` has cost it one task. If the typo `db_v3`
     replaced that, Swarm could stop a further task, and would roll back to `db_v2`. So `db_v3` waits
-    until `db_v2` has run, or until `api` has its tasks on `db_v1` again.
+    until a task has run `db_v2` for the bake, or until `api` has its tasks on `db_v1` again.
     """
     until = _risk_to_working_tasks_ends_at(rollout)
     if rollout.context.now < until:
@@ -214,7 +214,9 @@ def _risk_to_working_tasks_ends_at(rollout: ServiceRollout) -> float:
         if _falls_back_to_rollback(rollout):
             return inf
         first_up_at = min(rollout.observed.watch.up_since.values(), default=inf)
-        if status.in_flight and now < (has_run_at := first_up_at + rollout.service.monitor):
+        if status.in_flight and now < (
+            has_run_at := first_up_at + _seconds_to_count_as_working(rollout)
+        ):
             return has_run_at
     starts = [task.created for task in rollout.observed.tasks if task.is_starting]
     is_short = status.in_flight and len(health.running) < rollout.service.desired_tasks
@@ -222,6 +224,17 @@ def _risk_to_working_tasks_ends_at(rollout: ServiceRollout) -> float:
         return 0.0
     # A task that fails or is late may have a revoked value, and then only a new one helps.
     return task_start_deadline(rollout, max(starts))
+
+
+def _seconds_to_count_as_working(rollout: Assessment) -> float:
+    """Return for how long a task must have run the spec in flight before Swarm may return to it.
+
+    A long bake counts only in part, since a typo spreads while its correction waits.
+    """
+    changes, monitor = rollout.status.changes, rollout.service.monitor
+    if all(rollout.bindings[c.secret].is_known_to_be_right(c.version) for c in changes):
+        return monitor
+    return max(monitor, short_bake_of(rollout.context.rollout))
 
 
 def _depends_on_old_tasks(rollout: Assessment) -> bool:

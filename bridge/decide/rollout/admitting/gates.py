@@ -213,6 +213,8 @@ def _hold_if_version_failed_on_other_service(
     version = binding.candidate
     if version is None:
         return None
+    if binding.may_end_outage and version.awaits_retry_for_verdict(binding.service.id):
+        return None  # it has had the version, and is down without it
     stored = _describe_failure_on_other_service(version, binding.service.id, rollout.context.swarm)
     failure = stored or peers.newly_failed_on.get(version.id)  # that one is not yet written
     if failure is None:

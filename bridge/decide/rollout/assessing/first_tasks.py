@@ -185,30 +185,3 @@ def _describe_failure_after_scale_up(rollout: ServiceRollout, version: SecretVer
     if rollout.health.loop or rollout.history.has_no_live_task():
         return f"its first tasks on it fail{rollout.observed.progress.error_suffix}"
     return None  # Swarm makes another attempt
-
-
-def quarantine_failed_alias_version(
-    target: SecretTarget, rollouts: Sequence[ServiceRollout], context: Context
-) -> Iterator[Annotate]:
-    """Quarantine a failed candidate for all services if the alias holds it and is still in use.
-
-    Say that the alias holds `db_v2`, on which `api` has failed, while `web` runs well on the alias.
-    Nothing would move `web`, so the alias could not be switched back, and each deploy would give
-    `db_v2` to `api` again. The quarantine moves `web` too. Nothing is quarantined if there is no
-    older good version to return to.
-    """
-    for version in target.all_versions:
-        if not version.quarantined or version.is_rollout_complete:
-            continue
-        failures = version.quarantine_messages(QuarantineCause.FAILURE)
-        if not failures or version.id not in context.swarm.version_ids_held_by_aliases:
-            continue
-        bindings = (rollout.bindings[version.secret] for rollout in rollouts)
-        staying = (b.service for b in bindings if b.on_alias and b.current == version)
-        is_in_use = not all(version.is_quarantined_for(service.id) for service in staying)
-        if is_in_use and target.good_version_before(version, ""):
-            mark = Quarantine(
-                QuarantineCause.FAILURE, timestamp(context.now), next(iter(failures.values()))
-            )
-            why = f"set aside for all services, since the alias must leave it: {mark.why}"
-            yield put_label(version, quarantine_label_name(), mark.write(), why, Reason.ROLL_FAILED)

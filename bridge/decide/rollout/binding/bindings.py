@@ -205,6 +205,10 @@ class Binding:
         has_worked = former.is_rollout_complete or former.has_baked(service_id)
         return has_worked and former not in versions_with_other_bytes(version, older)
 
+    def is_known_to_be_right(self, version: SecretVersion) -> bool:
+        """Return whether a version can be no typo, although no task may have run it yet."""
+        return bool(version.leased) or version.has_passed_precheck or self.has_proven_value(version)
+
     def make_hold(
         self,
         reason: Reason,

@@ -298,7 +298,12 @@ def close_rollout_record(rollout: Assessment, change: SecretChange) -> Annotate:
     why = f"{service.name} runs it and has stayed up"
     if deferred:
         why = f"{service.name} has no task, and its next ones will show whether they work on it"
-    record = replace(change.record, done=timestamp(rollout.context.now), untried=deferred)
+    record = replace(
+        change.record,
+        done=timestamp(rollout.context.now),
+        untried=deferred,
+        verified=rollout.observed.verification is not None,
+    )
     put = {ROLL + service.id: record.write()}
     obsolete = {BLOCKED + service.id, WAS_UP + service.id}
     mark = version.quarantines.get(service.id)
@@ -367,11 +372,10 @@ def quarantine(
     by: QuarantineCause,
     why: str,
     *,
-    everywhere: bool = False,
     undecided: bool = False,
     late: bool = False,
 ) -> Annotate:
-    """Quarantine a version for the service, or with ``everywhere`` for all services.
+    """Quarantine a version for the service.
 
     Args:
         by: The cause of the quarantine.
@@ -387,13 +391,14 @@ def quarantine(
     if (undecided or by == QuarantineCause.FAILURE) and not _can_issue_replacement_credential(
         version, rollout
     ):
-        tries = version.retry_record_for(service.id) or RetriesWithoutVerdict(
+        own = version.quarantines.get(service.id)  # one for all has another service's tries
+        tries = (own and own.tries) or RetriesWithoutVerdict(
             template_hash=service.template_hash, at=at
         )
         tries = replace(tries, is_late=tries.is_late or late)
     mark = Quarantine(by, at, why, tries=tries)
-    put = {quarantine_label_name("" if everywhere else service.id): mark.write()}
-    why = f"set aside for {'all services' if everywhere else service.name}: {why}"
+    put = {quarantine_label_name(service.id): mark.write()}
+    why = f"set aside for {service.name}: {why}"
     drop: frozenset[str] = frozenset()
     if version.is_retried_despite(mark) and "" in version.failed_service_ids:
         drop = frozenset({quarantine_label_name()})  # `on_failure: all` applies to a verdict

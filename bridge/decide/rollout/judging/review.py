@@ -59,8 +59,22 @@ def _can_verdict_still_change(
         return True
     if rollout.service.id in version.quarantine_messages(QuarantineCause.SERVICE):
         return False  # it is revised for this service, and stays set aside for all
-    # A quarantine for all services may be the verdict of another one.
-    return rollout.health.has_crashed(having=[version.id])
+    # A quarantine for all services concerns only those that were rolled back for it.
+    return any(version.id in task.secret_ids for task in rollout.observed.tasks)
+
+
+def may_tasks_yet_refute_verdict(rollout: Assessment, version: SecretVersion) -> bool:
+    """Return whether a service that has failed on a version may yet fail on the former one too.
+
+    With `start-first` its old tasks may all have stayed, and then no new one will show anything.
+    """
+    mark = version.quarantines[rollout.service.id]
+    if mark.is_final or mark.tries is None:
+        return False
+    if version.id in rollout.service.secret_ids or rollout.service.is_inconsistent:
+        return True
+    later = _tasks_created_since_version_failed(version, mark, rollout)
+    return rollout.updating or rollout.status.lacks_tasks or any(task.live for task in later)
 
 
 def _is_good_but_quarantined_for_service_fault(version: SecretVersion, mark: Quarantine) -> bool:
@@ -108,7 +122,7 @@ def _finalise_or_withdraw_verdict(
             yield records.make_quarantine_final(rollout, version, mark)
             return
         yield from rollout.when_tasks_are_steady(later)
-        is_refuted |= _has_any_task_failed(later, mark, rollout)
+        is_refuted |= _has_any_task_failed(later, version, rollout)
     context = rollout.context
     is_late = (
         may_be_tried
@@ -124,15 +138,15 @@ def _finalise_or_withdraw_verdict(
         )
 
 
-def _has_any_task_failed(tasks: list[Task], mark: Quarantine, rollout: Assessment) -> bool:
-    """Return whether one of ``tasks``, which started after a rollback, has failed.
+def _has_any_task_failed(tasks: list[Task], version: SecretVersion, rollout: Assessment) -> bool:
+    """Return whether one of ``tasks``, which started after the rollback of a version, has failed.
 
-    ``mark`` is the quarantine of the version that was rolled back. Return False if somebody has
-    changed the service's image or settings since that version failed, because that change may be
-    the cause.
+    Return False if somebody has changed the service's image or settings since it failed on that
+    version, because that change may be the cause.
     """
-    health = rollout.health
-    if mark.tries and not rollout.service.matches_template_hash(mark.tries.template_hash):
+    health, own = rollout.health, version.quarantines.get(rollout.service.id)
+    tries = own.tries if own else None
+    if tries and not rollout.service.matches_template_hash(tries.template_hash):
         return False
     # A rollback may begin with another slot than the one that Swarm has given up on.
     is_starting = any(task.live and not task.should_stop for task in tasks)

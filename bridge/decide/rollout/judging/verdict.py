@@ -316,17 +316,8 @@ def _blame_version(
     if failure.was_unhealthy_before:
         why += ". The service was already unhealthy"
     yield Fault(version.secret, records.REASON_BY_QUARANTINE_CAUSE[by], why)
-    everywhere = rollout.context.rollout.rolls_back_all and by == QuarantineCause.FAILURE
-    existing = version.quarantines.get("" if everywhere else rollout.service.id)
-    if existing is None or existing.by != by:
-        yield records.quarantine(
-            rollout,
-            version,
-            by,
-            why,
-            everywhere=everywhere,
-            undecided=by != QuarantineCause.FAILURE,
-        )
+    if version.quarantine_messages(by).keys().isdisjoint(("", rollout.service.id)):
+        yield records.quarantine(rollout, version, by, why, undecided=by != QuarantineCause.FAILURE)
 
 
 def _blame_service(failure: FailedUpdate, change: SecretChange) -> Iterator[Conclusion]:

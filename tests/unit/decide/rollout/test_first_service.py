@@ -1,4 +1,4 @@
-"""``start_with_one``: one service at a time gets a version, until one has finished its update."""
+"""``start_with_one``: one service at a time gets a version, until one has tried it."""
 
 from dataclasses import replace
 
@@ -7,11 +7,13 @@ import pytest
 from bridge.config import load
 from bridge.decide.next_cycle.remember import next_memory
 from bridge.decide.preview.forecast import forecast_changes
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.actions import RollService
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.reasons import Reason
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.stored.requests import Pause
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import ServiceMode, UpdateState
 from bridge.model.versions.labels import GOOD, RETIRING, REVOKE_AT_ONCE, ROLL
 from bridge.report.status.plan import plan_markdown
@@ -97,7 +99,13 @@ def test_nobody_follows_while_swarm_updates_the_first():
     assert rolled(after(DESIRED, rotation(first, labels=under_way("c")), 0, 5)[0]) == ""
 
 
-def test_the_others_follow_after_the_monitor_period_and_before_the_bake_ends():
+@pytest.fixture
+def prechecked(monkeypatch):
+    monkeypatch.setattr(SecretVersion, "has_passed_precheck", True)
+
+
+@pytest.mark.usefixtures("prechecked")
+def test_after_a_precheck_the_others_follow_after_the_monitor_period():
     world = rotation(service_of("a", "db_v2", monitor=5.0), labels=under_way("a"))
     assert rolled(after(DESIRED, world, 0, 4)[0]) == ""
     assert rolled(after(DESIRED, world, 0, 4, 6)[0]) == "bcd"
@@ -135,8 +143,15 @@ CRASHED = ("db_v2", 18, {"state": "failed", "desired_state": "shutdown", "exit_c
         (updating(SEASONED, FRESH, is_inconsistent=True), ""),
     ],
 )
+@pytest.mark.usefixtures("prechecked")
 def test_the_others_follow_once_all_tasks_run_and_one_has_for_the_monitor_period(world, followers):
     assert rolled(plan_of(DESIRED, world)) == followers
+
+
+def test_without_a_precheck_they_follow_once_one_task_has_run_for_the_bake():
+    world = updating(SEASONED, FRESH)
+    assert rolled(after(DESIRED, world, 0, 14)[0]) == ""
+    assert rolled(after(DESIRED, world, 0, 14, 15)[0]) == "bcd"
 
 
 def test_a_service_gives_up_its_place_at_that_moment_without_the_key_too():
@@ -254,13 +269,16 @@ def forecast_of(desired, world):
 TURN, BAKE = 2 + 1, 30 - 1
 """Seconds of one update, and of the bake after it."""
 
+TRIAL = 2 + 30
+"""Seconds until the first task has run an untested value for the bake."""
+
 
 @pytest.mark.parametrize(
     ("world", "seconds"),
     [
-        (rotation(), 3 * TURN),  # 1, 3 and 1
+        (rotation(), TRIAL + 2 * TURN),  # 1, 3 and 1
         (rotation(labels=IS_GOOD), 2 * TURN),
-        (rotation(service_of("a", "db_v1", desired_tasks=0)), 1 + 2 * TURN),
+        (rotation(service_of("a", "db_v1", desired_tasks=0)), 1 + TRIAL + TURN),
     ],
 )
 def test_the_estimate_follows_the_rule(world, seconds):
@@ -271,12 +289,18 @@ def test_the_estimate_follows_the_rule(world, seconds):
 
 def test_the_estimate_lets_two_secrets_start_side_by_side():
     forecast = forecast_of(*two_secrets(a="db", b="db", c="key", d="key"))
-    assert forecast.duration == 2 * TURN + BAKE
+    assert forecast.duration == TRIAL + TURN + BAKE
 
 
 def test_the_estimate_has_no_first_service_in_a_later_wave():
     desired = desired_of(*NAMES, rollout=replace(RULES, waves=(("d", "e"),)))
-    assert forecast_of(desired, rotation()).duration == 3 * TURN + 2 * BAKE
+    assert forecast_of(desired, rotation()).duration == TRIAL + 2 * TURN + 2 * BAKE
+
+
+def test_the_estimate_has_no_bake_before_the_others_if_there_is_a_precheck():
+    precheck = Precheck(engine=Engine.REDIS, host="db", port=6379)
+    desired = replace(DESIRED, secrets=(replace(DESIRED.secrets[0], prechecks=(precheck,)),))
+    assert forecast_of(desired, rotation()).duration == 3 * TURN + BAKE
 
 
 @pytest.mark.parametrize("labels", [None, IS_GOOD])

@@ -160,16 +160,15 @@ def test_a_password_that_no_service_keeps_gets_its_successor(shop, monkeypatch):
     assert shop.versions_within(200)[-1] == "pair_v3"
 
 
-def test_a_password_without_further_tries_stays_set_aside_for_all(shop, monkeypatch):
+def test_a_password_that_vault_has_issued_is_set_aside_only_where_it_failed(shop, monkeypatch):
     old = {task["ID"] for task in shop.swarm.live_tasks()}
     monkeypatch.setattr(Cluster, "_fails", lambda _cluster, task: task["ID"] not in old)
     shop.configure_rollout(timeout=120.0, max_in_flight=1, rolls_back_all=True)
     shop.operator().rotate("pair", "", at_once=False, first=False)
-    withdrawn = []
     for _ in range(40):
         shop.seconds_pass(1)
-        withdrawn.append(bool(shop.newest("pair").is_quarantined_for_all))
-    assert all(withdrawn[withdrawn.index(True) :])
+        assert not shop.newest("pair").is_quarantined_for_all
+    assert shop.newest("pair").quarantined
 
 
 def test_status_says_when_the_further_try_comes(shop):

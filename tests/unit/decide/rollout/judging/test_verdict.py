@@ -4,6 +4,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -17,6 +18,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import Gone
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, UpdateState
 from bridge.model.swarm.spec import spec_with_swaps
 from bridge.model.text.times import timestamp
@@ -24,6 +26,7 @@ from bridge.model.versions.labels import EXPIRED_OR_REVOKED, RETIRING
 from bridge.sources.kv.source import KvPath
 from tests.support.builders import (
     NOW,
+    PATH_CREATED,
     ROLE,
     ROLE_TTLS,
     actions_of,
@@ -180,27 +183,39 @@ def test_running_rollback_is_waited_for_and_then_closed() -> None:
 # --- on_failure -----------------------------------------------------------------------------------
 
 
-def test_on_failure_all_rolls_every_service_back() -> None:
-    """The version is quarantined for all services, including those that already have it."""
-    desired = desired_of("a", "b", rollout=replace(FAST, rolls_back_all=True, max_in_flight=2))
+def _failed_on_a_while_b_has_it(**mark: Any) -> World:
+    failure = Quarantine(QuarantineCause.FAILURE, PATH_CREATED, "it died", **mark).write()
+    done = RollRecord(before=(), index=5, at=PATH_CREATED, done=PATH_CREATED).write()
+    labels = {"vault-bridge.aside.id-a": failure, "vault-bridge.roll.id-b": done}
+    secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
+    return world_of(document(2), secrets, [service_of("a", "db_v1"), service_of("b", "db_v2")])
+
+
+def test_a_final_verdict_sets_the_version_aside_for_all() -> None:
+    plan = plan_of(desired_of("a", "b"), _failed_on_a_while_b_has_it(is_final=True))
+    assert marks(plan)[("db_v2", "")].by == QuarantineCause.FAILURE
+
+
+def test_a_value_that_has_passed_its_precheck_is_set_aside_only_where_it_failed() -> None:
+    with patch.object(SecretVersion, "has_passed_precheck", new=True):
+        assert not marks(plan_of(desired_of("a", "b"), _failed_on_a_while_b_has_it(is_final=True)))
+
+
+def test_a_version_that_is_set_aside_for_all_is_rolled_back_everywhere() -> None:
+    desired = desired_of("a", "b", rollout=replace(FAST, max_in_flight=2))
     done = RollRecord(before=(), index=5, at="t", done="t").write()
     labels = {**rolled("a", "db_v1"), "vault-bridge.roll.id-b": done}
     services = [paused("a", "db_v2"), service_of("b", "db_v2")]
-    secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
-    plan = plan_of(desired, world_of(document(2), secrets, services))
-    assert marks(plan)[("db_v2", "")].by == QuarantineCause.FAILURE
-    secrets[1] = secret_of(2, labels={**labels, **quarantine(QuarantineCause.FAILURE)})
-    plan = plan_of(desired, world_of(document(2), secrets, services))
+    failed = secret_of(2, labels={**labels, **quarantine(QuarantineCause.FAILURE)})
+    plan = plan_of(desired, world_of(document(2), [secret_of(1, labels=GOOD), failed], services))
     assert rolls(plan).keys() == {"a", "b"}
     assert all(roll.swaps[0].to_name == "db_v1" for roll in rolls(plan).values())
 
 
 def test_on_failure_service_leaves_the_others_where_they_are() -> None:
-    labels = {**rolled("a", "db_v1"), **quarantine(QuarantineCause.FAILURE, "a")}
-    services = [paused("a", "db_v2"), service_of("b", "db_v2")]
-    secrets = [secret_of(1, labels=GOOD), secret_of(2, labels=labels)]
-    plan = plan_of(desired_of("a", "b"), world_of(document(2), secrets, services))
-    assert rolls(plan).keys() == {"a"}
+    desired = desired_of("a", "b", rollout=replace(FAST, rolls_back_all=False))
+    plan = plan_of(desired, _failed_on_a_while_b_has_it(is_final=True))
+    assert (marks(plan), rolls(plan)) == ({}, {})
 
 
 # --- verdicts -------------------------------------------------------------------------------------
