@@ -68,7 +68,7 @@ def adopt_secrets(
     ):
         view = read_swarm_view(swarm, configuration.desired.instance, time.time())
         resolved = resolve_without_vault(configuration.desired, view)
-        names = tuple(each for name in names for each in resolved.fields_of(name) or [name])
+        names = resolved.with_fields_for_paths(names)
         in_variables, new_records = find_variables(configuration, view, names)
         adoptable, refused = _find_adoptable(
             configuration,

@@ -117,6 +117,13 @@ def test_a_former_value_is_freed_once_no_other_field_has_it(shop):
     assert "KEY" in freed(shop.wait(rotation, fields=("KEY",)))
 
 
+def test_a_write_that_is_superseded_in_one_field_is_confirmed_only_by_field(shop):
+    both = shop.patch(KEY="key-two-2", MAIL="mail-two-2")
+    shop.patch(MAIL="mail-three-3")
+    assert shop.wait(both)["exit_code"] == shop.wait(both, fields=("MAIL",))["exit_code"] == 3
+    assert freed(shop.wait(both, fields=("KEY",))) == {"KEY"}
+
+
 def test_a_path_has_one_status_document_and_one_line_in_wait():
     shop = FieldShop()
     shop.patch(KEY="key-two-2", DB="db-two-2")

@@ -132,7 +132,7 @@ class SecretSelection:
         """
         desired = resolve_without_vault(self.desired, swarm)
         # A name that is not known yet may be that of a new field, which has no alias.
-        called = {s for n in self.names for s in desired.fields_of(n) or [desired.secret_called(n)]}
+        called = set(map(desired.secret_called, desired.with_fields_for_paths(self.names)))
         if not called <= {secret.name for secret in desired.secrets}:
             return plan
         aliased = set()

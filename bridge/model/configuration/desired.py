@@ -668,6 +668,10 @@ class Desired:
         """Return the names of the secrets of a ``files: all``, once that is expanded."""
         return [secret.name for secret in self.secrets if name and secret.field_of == name]
 
+    def with_fields_for_paths(self, names: Iterable[str]) -> tuple[str, ...]:
+        """Return some names, with its fields in place of each expanded ``files: all``."""
+        return tuple(each for name in names for each in self.fields_of(name) or [name])
+
     @property
     def digest(self) -> str:
         """A fingerprint of all that decides a plan. No secret value enters it."""

@@ -51,6 +51,8 @@ class SecretStatus:
         outcomes: The fate of each version. An earlier version without an outcome is superseded.
             None if the bridge is too old to publish outcomes.
         untouched: The recent versions of ``source`` that are known not to have changed its bytes.
+        partial: For a path with ``files: all``: the outcomes of the versions that are superseded in
+            some fields, with regard to the others.
         seen: The current version of ``source``, or of ``rotate_on``, as the bridge last read it.
         complete, failed, former: The outcomes in brief: the version that all tasks have, those that
             have failed, and whether the value that the current one replaces is ``unused``.
@@ -117,6 +119,7 @@ class SecretStatus:
     running_outside_vault: str | None = None
     outcomes: tuple[VersionOutcome, ...] | None = None
     untouched: tuple[int, ...] = ()
+    partial: tuple[VersionOutcome, ...] = ()
 
     def outcome_of(self, path: str, version: Version) -> VersionOutcome | None:
         """Return the outcome of a version of ``source`` or ``rotate_on``; None if there is none."""

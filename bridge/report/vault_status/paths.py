@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from bridge.model.reasons import NOT_CONFIGURED, Reason, State
+from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.outcome import OutcomeState, Version, VersionOutcome
 from bridge.report.vault_status.documents import SecretStatus
 from bridge.report.vault_status.field_changes import changes_of_write, unfinished_bystanders
@@ -37,8 +38,10 @@ def joined_status(by_secret: Mapping[str, SecretStatus]) -> SecretStatus:
     # A field that has left the path, and that nothing uses, is no part of it.
     followed = {n: s for n, s in by_secret.items() if s.reason not in NOT_CONFIGURED or s.services}
     ranked = dict(sorted((followed or by_secret).items(), key=lambda item: _rank(item[1])))
-    outcomes = tuple(_joined_outcomes(ranked))
-    joined = replace(_with_services_and_ages(list(ranked.values())), outcomes=outcomes)
+    by_wholeness = group_by_key(_joined_outcomes(ranked))
+    outcomes, partial = by_wholeness.get(True, ()), by_wholeness.get(False, ())
+    joined = _with_services_and_ages(list(ranked.values()))
+    joined = replace(joined, outcomes=outcomes, partial=partial)
     complete, failed, former = outcomes_in_brief(outcomes, joined.current_outcome, joined.source)
     joined = replace(joined, complete=complete, failed=failed, former=former)
     return _with_words_of(ranked, _with_versions(joined, list(ranked.values())))
@@ -124,17 +127,20 @@ def _running_version(statuses: Sequence[SecretStatus], seen: Version | None) -> 
     return seen.version if seen else max(status.running_version or 0 for status in running)
 
 
-def _joined_outcomes(by_secret: Mapping[str, SecretStatus]) -> Iterator[VersionOutcome]:
+def _joined_outcomes(
+    by_secret: Mapping[str, SecretStatus],
+) -> Iterator[tuple[bool, VersionOutcome]]:
+    """Yield each write's outcome, after whether no later write has superseded it in any field."""
     all_outcomes = (outcome for status in by_secret.values() for outcome in status.outcomes or ())
     for path, number, created in sorted({(o.path, o.version, o.created) for o in all_outcomes}):
         write = Version(number, created)
         bystanders = unfinished_bystanders(path, write, by_secret)
         concerned = (status for name, status in by_secret.items() if name not in bystanders)
         own = list(filter(None, (status.outcome_of(path, write) for status in concerned)))
-        # Otherwise a later write has superseded it in some field.
-        if len(own) == len(by_secret) - len(bystanders):
-            late = tuple(sorted(filter(bystanders.__getitem__, bystanders)))
-            yield replace(_joined_outcome(own), bystanders=late)
+        late = tuple(sorted(filter(bystanders.__getitem__, bystanders)))
+        if own:
+            is_whole = len(own) == len(by_secret) - len(bystanders)
+            yield is_whole, replace(_joined_outcome(own), bystanders=late)
 
 
 def _joined_outcome(outcomes: Sequence[VersionOutcome]) -> VersionOutcome:

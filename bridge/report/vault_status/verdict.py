@@ -354,7 +354,7 @@ def _verdicts_by_secret(
             verdicts[name] = outdated_document_verdict(heartbeat, SECRETS + name)
             continue
         if (is_late := bystanders.get((instance.folder, name))) is not None:
-            message = "this write has not changed it"
+            message = "it is not concerned with this write"
             verdicts[name] = WaitVerdict(WaitResult.SKIPPED, message, is_late=is_late)
             continue
         verdict = _why_status_has_no_answer(goal, status) or _looked_up_verdict(goal, status)
@@ -376,7 +376,20 @@ def _bystanders_and_others(
     }
     is_seen = all(status and status.seen == goal.current for status in statuses.values())
     bystanders = unfinished_bystanders(goal.path, goal.wanted, statuses) if is_seen else {}
+    for each in instances if is_seen and goal.fields else ():
+        bystanders |= {(each.folder, name): False for name in _superseded_secrets(goal, each)}
     return bystanders, [status for key, status in statuses.items() if key not in bystanders]
+
+
+def _superseded_secrets(goal: WaitGoal, instance: InstanceDocuments) -> list[str]:
+    """Return the secrets that `--field` does not ask about, since a later write has changed them.
+
+    Some other secret of the instance must have the field. It frees no value that these still have.
+    """
+    outcomes = {name: _outcome_of(goal, s) for name, s in instance.secrets.items() if s}
+    replaced = changes_of_write(filter(None, outcomes.values())).replaced
+    has_fields = set(goal.fields).issubset(replaced)
+    return [name for name, outcome in outcomes.items() if has_fields and outcome is None]
 
 
 def _why_status_has_no_answer(goal: WaitGoal, status: SecretStatus) -> WaitVerdict | None:
@@ -407,7 +420,10 @@ def _why_status_has_no_answer(goal: WaitGoal, status: SecretStatus) -> WaitVerdi
 def _outcome_of(goal: WaitGoal, status: SecretStatus) -> VersionOutcome | None:
     """Return the outcome of the awaited version; None if it is superseded."""
     if goal.current:
-        return status.outcome_of(goal.path, goal.wanted)
+        of_fields = replace(status, outcomes=status.partial if goal.fields else ())
+        return status.outcome_of(goal.path, goal.wanted) or of_fields.outcome_of(
+            goal.path, goal.wanted
+        )
     outcome = status.outcome_of(status.source, goal.wanted)  # for both roles of a static pair
     number = goal.wanted.version
     if outcome is None and number >= (status.vault_version or 0):  # it is not issued yet

@@ -83,14 +83,19 @@ class App(Waiting):
         self.settle()
 
     def newest(self):
-        return [self.look().versions_of("default", name)[0] for name in self.entries()]
+        names = {version.secret for version in self.look().versions}
+        return [self.look().versions_of("default", name)[0] for name in names]
+
+    def written(self):
+        """Return the copies of Vault's current version; an unchanged field has none."""
+        return [v for v in self.newest() if v.identity.version == self.vault.current("app")]
 
     def changed(self, change):
-        return {name for version in self.newest() for name in getattr(version.fields, change)}
+        return {name for version in self.written() for name in getattr(version.fields, change)}
 
     @property
     def is_rotation(self):
-        return not all(version.content_dates.unchanged for version in self.newest())
+        return any(v.fields.former and not v.content_dates.unchanged for v in self.written())
 
     @property
     def revocable(self):
