@@ -16,7 +16,7 @@ from mkdocs.structure.pages import Page
 ROOT = Path(__file__).parents[1]
 _DOCS, _OTHERS = "docs/", "repository/"
 _LINK = re.compile(r"(?<=\]\()(?![a-z]+:|#)([^)#\s]+)")
-_SHOWN = ("*.md", "LICENSE", "config/*", "compose/*")
+_SHOWN = ("*.md", "LICENSE", "config/*", "compose/*", "tests/days/README.md")
 
 
 def on_config(config: MkDocsConfig) -> MkDocsConfig:
