@@ -17,7 +17,6 @@ from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, Servi
 from bridge.model.cycle.plan import Plan
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.leased import UnconfirmedUser
-from bridge.model.versions.labels import GOOD
 from bridge.model.wait_until import WaitUntil
 from bridge.operate.follow import RequestTimedOut
 from bridge.operate.refusal import RequestRefused
@@ -25,15 +24,12 @@ from bridge.operate.requests import Operator
 from bridge.servers.label_writes import write_state_config_labels
 from bridge.servers.swarm import Swarm
 from tests.support.builders import (
-    PATH_CREATED,
     desired_of,
-    document,
     generation_secret,
     leased,
+    leased_world,
     plan_of,
-    secret_of,
     service_of,
-    world_of,
 )
 from tests.support.fakes import Clock, FakeSwarm
 
@@ -55,9 +51,9 @@ WAITING = ["resume", "rollback", "retry", "rotate", "resync", "approve"]
 
 
 def _plan_after_a_tested_rollout() -> Plan:
-    api = service_of("api", "db_v1", probe_interval=5.0)
-    secret = secret_of(1, labels={GOOD: PATH_CREATED})
-    return plan_of(desired_of("api"), world_of(document(1), [secret], [api]))
+    api = service_of("api", "db_v1", has_health_test=True)
+    world = leased_world([generation_secret(1)], [api])
+    return plan_of(desired_of(secrets=[leased("api")]), world)
 
 
 class _Operator:
