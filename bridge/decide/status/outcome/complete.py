@@ -17,6 +17,7 @@ from bridge.model.cycle.conditions import Condition, ServiceCondition, ServiceEv
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import RequestCommand
+from bridge.model.stored.same_content import were_bytes_verified
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.service_kinds import must_wait_until_version_is_confirmed
@@ -117,10 +118,17 @@ def _tested_files(
     """
     if version.leased:
         return files if _has_worked_with_credential(version, service, context) else frozenset()
-    has_probe = probe_for(service.name, context.desired.verify) and not service.is_job
-    if has_probe and has_service_run_version(service, version, context.swarm):
+    if _has_passed_verify(version, service, context):
         return files
     return files & files_of_fitting_pairs(version, service, context.swarm)
+
+
+def _has_passed_verify(version: SecretVersion, service: Service, context: Context) -> bool:
+    """Return whether a probe has passed on these bytes. One that was set up later has not run."""
+    if not probe_for(service.name, context.desired.verify):
+        return False
+    versions = context.swarm.versions_of(version.instance, version.secret)
+    return were_bytes_verified(version, versions, service.id)
 
 
 def _has_worked_with_credential(version: SecretVersion, service: Service, context: Context) -> bool:

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.context import Context
-from bridge.decide.status.outcome.answer import current_outcome
+from bridge.decide.status.outcome.answer import current_outcome, outcomes_of
 from bridge.decide.status.outcome.complete import evidence_of
 from bridge.model.configuration.desired import Format, ServiceKind
 from bridge.model.configuration.probe import Probe
@@ -32,7 +32,7 @@ from tests.support.pem import NEW, OLD
     ("fields", "probed", "state", "tests_kv", "tests_issued"),
     [
         ({}, "other", "running", False, False),
-        ({}, "api", "running", True, True),
+        ({}, "api", "running", False, True),
         ({"has_health_test": True}, "", "running", False, True),
         ({"probe_interval": 5.0}, "", "running", False, False),
         ({"has_health_test": True, "desired_tasks": 0}, "", "shutdown", False, False),
@@ -73,6 +73,23 @@ def _is_tested(bench, name):
     outcome = current_outcome(bench.condition(name))
     assert outcome.state == "done"
     return outcome.tested
+
+
+def test_verify_tests_a_value_only_if_it_has_run():
+    bench = Operated(entry("pw", "db"), db={"pw": "p1", "note": "a"})
+    bench.configure_rollout(skips_unchanged=True)
+    bench.rotate("db", pw="p2")
+    bench.configure(verify=(Probe(services="api"),))
+    bench.restart()
+    bench.settle()
+    assert not _is_tested(bench, "pw")
+
+    bench.rotate("db", pw="p3")
+    bench.restart()
+    bench.settle()
+    assert _is_tested(bench, "pw")
+    bench.rotate("db", note="b")
+    assert all(outcome.tested for outcome in outcomes_of(bench.condition("pw")))
 
 
 @pytest.mark.parametrize("path", ["", "tls"], ids=["two paths", "one path"])

@@ -8,7 +8,7 @@ import pytest
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.reuse.planner import IncrementalPlanner
-from bridge.model.configuration.probe import Probe
+from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.settings import RequestSettings
 from bridge.model.cycle.memory import Memory
 from bridge.model.stored.alias import alias_labels
@@ -249,16 +249,16 @@ def test_one_service_changes_the_outcome_of_a_shared_secret_without_deciding_the
     paths = {name: KvPath("", "secret", name) for name in (*names, "ca")}
     own = [wanted(name, f"web_{name}", path=paths[name]) for name in names]
     shared = wanted("ca", *(f"web_{name}" for name in names), path=paths["ca"])
-    desired = replace(desired_of(secrets=[*own, shared]), verify=(Probe(services="web_a"),))
+    desired = desired_of(secrets=[*own, shared])
+    desired = replace(desired, rollout=replace(desired.rollout, guesses_workers=True))
     secrets = [secret_of(1, name=name, path=path, labels=BAKED) for name, path in paths.items()]
     services = [service_of(f"web_{name}", f"{name}_v1", "ca_v1") for name in names]
     world = world_of(dict.fromkeys(paths.values(), document(1)), secrets, services)
     bridge = Bridge(desired)
-    assert bridge.documents(world).documents["secrets/ca"].current_outcome.tested
+    assert not bridge.documents(world).documents["secrets/ca"].to_do
 
-    # The only verified service no longer has a task.
-    services[0] = replace(services[0], desired_tasks=0)
-    world = swarm_with(services=tuple(services), tasks=world.swarm.tasks[1:])(world)
-    assert not bridge.documents(world).documents["secrets/ca"].current_outcome.tested
+    services[0] = replace(services[0], counts_as=ServiceKind.WORKER)
+    world = swarm_with(services=tuple(services))(world)
+    assert "read the log of web_a" in bridge.documents(world).documents["secrets/ca"].to_do
     assert bridge.planner.decided_count < len(desired.secrets)
     bridge.assert_agrees(world)
