@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
-from bridge.decide.rollout.judging.review import may_tasks_yet_refute_verdict
+from bridge.decide.rollout.judging.review import standing_verdict
 from bridge.decide.rollout.labels import put_label
 from bridge.decide.rollout.service import Assessment
 from bridge.decide.versions.target import SecretTarget
@@ -30,22 +30,24 @@ def quarantine_failed_versions_for_all(
 ) -> Iterator[Annotate]:
     """Quarantine a failed candidate for all services, if one that still has it must leave it."""
     for version in target.all_versions:
-        failed_ids = version.failed_service_ids
-        if not failed_ids or version.is_rollout_complete or version.is_quarantined_for_all:
+        failures = version.quarantine_messages(QuarantineCause.FAILURE)
+        if not failures or version.is_rollout_complete or version.is_quarantined_for_all:
             continue
-        mark = version.quarantines[failed_ids[0]]
         staying = [
             rollout
             for rollout in rollouts
             if rollout.bindings[version.secret].current == version
             and not version.is_quarantined_for(rollout.service.id)
         ]
+        at = timestamp(context.now)
         if _must_alias_leave(version, staying, target, context):
             cause = "the alias must leave it"
-            mark = Quarantine(QuarantineCause.FAILURE, timestamp(context.now), mark.why)
-        elif context.rollout.rolls_back_all and _must_services_leave(version, staying, rollouts):
+            mark = Quarantine(QuarantineCause.FAILURE, at, next(iter(failures.values())))
+        elif context.rollout.rolls_back_all and (
+            verdict := _verdict_to_extend(version, staying, rollouts)
+        ):
             cause = "other services have it too"
-            mark = replace(mark, at=timestamp(context.now))
+            mark = replace(verdict, at=at)
         else:
             continue
         why = f"set aside for all services, since {cause}: {mark.why}"
@@ -62,18 +64,17 @@ def _must_alias_leave(
     )
 
 
-def _must_services_leave(
+def _verdict_to_extend(
     version: SecretVersion, staying: Sequence[Assessment], rollouts: Sequence[Assessment]
-) -> bool:
-    failed = [r for r in rollouts if r.service.id in version.failed_service_ids]
-    if all(may_tasks_yet_refute_verdict(rollout, version) for rollout in failed):
-        return False  # also if that service was removed, since it may have been at fault itself
-    if any(r.bindings[version.secret].is_known_to_be_right(version) for r in (*failed, *staying)):
-        return False
-    failed_at = max(
-        parse_seconds(version.quarantines[id_].at) for id_ in version.failed_service_ids
-    )
-    return any(_must_leave(r.bindings[version.secret], version, failed_at) for r in staying)
+) -> Quarantine | None:
+    # A service that was removed gives no verdict, since it may have been at fault itself.
+    verdict = next(filter(None, (standing_verdict(r, version) for r in rollouts)), None)
+    bindings = (rollout.bindings[version.secret] for rollout in rollouts)
+    if verdict is None or any(binding.is_known_to_be_right(version) for binding in bindings):
+        return None
+    failed_at = parse_seconds(verdict.at)
+    is_needed = any(_must_leave(r.bindings[version.secret], version, failed_at) for r in staying)
+    return verdict if is_needed else None
 
 
 def _must_leave(binding: Binding, version: SecretVersion, failed_at: float) -> bool:

@@ -63,18 +63,22 @@ def _can_verdict_still_change(
     return any(version.id in task.secret_ids for task in rollout.observed.tasks)
 
 
-def may_tasks_yet_refute_verdict(rollout: Assessment, version: SecretVersion) -> bool:
-    """Return whether a service that has failed on a version may yet fail on the former one too.
+def standing_verdict(rollout: Assessment, version: SecretVersion) -> Quarantine | None:
+    """Return the mark of a service's failure on a version, unless its tasks may yet refute it.
 
     With `start-first` its old tasks may all have stayed, and then no new one will show anything.
     """
-    mark = version.quarantines[rollout.service.id]
+    service = rollout.service
+    mark = version.quarantines.get(service.id)
+    if mark is None or mark.by != QuarantineCause.FAILURE:
+        return None
     if mark.is_final or mark.tries is None:
-        return False
-    if version.id in rollout.service.secret_ids or rollout.service.is_inconsistent:
-        return True
+        return mark
+    if version.id in service.secret_ids or service.is_inconsistent:
+        return None
     later = _tasks_created_since_version_failed(version, mark, rollout)
-    return rollout.updating or rollout.status.lacks_tasks or any(task.live for task in later)
+    is_open = rollout.updating or rollout.status.lacks_tasks or any(task.live for task in later)
+    return None if is_open else mark
 
 
 def _is_good_but_quarantined_for_service_fault(version: SecretVersion, mark: Quarantine) -> bool:
