@@ -1,9 +1,12 @@
 """Measures the rotation of one secret in ten services that have the README's settings.
 
 The bridge runs with the ``rollout`` that `init` writes, and with the default poll. It rolls out a
-good value, which is written at several phases of that poll, and then a typo while a client asks all
-services. The control is ``docker service update``, typed for one of the same services after the
-other. It takes 15 minutes.
+good value with a precheck and without, each written at several phases of that poll. Then it gets an
+untested typo, while a client asks all services. The control is ``docker service update``, typed for
+one of the same services after the other.
+
+Last, `wait --until unused` is timed for a tested value and one service with Swarm's defaults. Its
+control is release 0.11.0, which has no precheck for KV. All that takes 30 minutes.
 """
 
 import argparse
@@ -11,9 +14,13 @@ import json
 import os
 import subprocess
 import sys
+import threading
 import time
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
+from http import HTTPStatus
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 from statistics import mean
 
 import yaml
@@ -21,9 +28,10 @@ import yaml
 from bridge.errors import Exit
 from bridge.model.text.times import parse_seconds
 from bridge.setup.first_config import Answers, config_text
-from tests.bench.subject import vault_as_init_writes
+from tests.bench.figures import ROOT, checkout
+from tests.bench.subject import Subject, vault_as_init_writes
 from tests.bench.zero_downtime import SERVER, Figures, overlay_network, running_client
-from tests.support.lab import Lab
+from tests.support.lab import Json, Lab
 from tests.support.processes import RunDirectory, eventually
 from tests.support.proxy import Proxy
 from tests.support.swarm import PrivateSwarm
@@ -52,6 +60,35 @@ HEALTH = {
 TYPO = "typo"
 COMMAND = ["sh", "-c", f"grep -q {TYPO} /run/secrets/db && exit 1\n{SERVER}"]
 AS_INIT_WRITES = yaml.safe_load(config_text(Answers(address="https://vault")))["rollout"]
+WITHOUT_PRECHECK = "4893797f"
+"""The commit of release 0.11.0."""
+
+
+class _Provider(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.send_response(
+            HTTPStatus.UNAUTHORIZED if TYPO in self.headers["Key"] else HTTPStatus.OK
+        )
+        self.end_headers()
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+@contextmanager
+def _precheck() -> Iterator[Json]:
+    """Yield the ``precheck`` of an API that refuses the typo."""
+    with HTTPServer(("127.0.0.1", 0), _Provider) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield {
+            "url": f"http://127.0.0.1:{server.server_port}/",
+            "headers": {"Key": "{{ password }}"},
+        }
+        server.shutdown()
+
+
+def _map(lab: Lab, names: Sequence[str], **more: Json) -> None:
+    lab.secret("db", {name: {"target": "db"} for name in names}, alias=True, **more)
 
 
 def _deploy(lab: Lab, names: Sequence[str], network: str) -> None:
@@ -72,7 +109,7 @@ def _deploy(lab: Lab, names: Sequence[str], network: str) -> None:
         )
         lab.swarm.wait_running(lab.name(name), REPLICAS)
     lab.service("client", replicas=1, networks=[network])
-    lab.secret("db", {name: {"target": "db"} for name in names}, alias=True)
+    _map(lab, names)
     lab.sync()
 
 
@@ -82,10 +119,12 @@ def _seconds_until_all_have_it(lab: Lab, names: Sequence[str], began: float) -> 
     return max(parse_seconds(task["Status"]["Timestamp"]) for task in tasks) - began
 
 
-def _wait(lab: Lab, expected: Exit) -> None:
+def _wait(lab: Lab, expected: Exit, *options: str, tree: Path = ROOT) -> None:
+    wait = ["wait", f"{lab.mount}/db", "--timeout", "1h", *options]
+    vault = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
     result = subprocess.run(
-        [sys.executable, "-m", "bridge", "wait", f"{lab.mount}/db", "--timeout", "1h"],
-        env=lab.environ(VAULT_ADDR=lab.vault.address, VAULT_TOKEN=lab.vault.token),
+        [sys.executable, "-P", "-m", "bridge", *wait],
+        env=lab.environ(PYTHONPATH=str(tree), **vault),
         check=False,
         capture_output=True,
     )
@@ -94,6 +133,7 @@ def _wait(lab: Lab, expected: Exit) -> None:
 
 def _wait_for_poll(lab: Lab, vault: Proxy) -> None:
     """Return when the bridge next reads the path; each process has a random slot for that."""
+    time.sleep(_START)
     vault.exchanges.clear()
     while not any(e.path == f"/v1/{lab.mount}/metadata/db" for e in tuple(vault.exchanges)):
         time.sleep(0.1)
@@ -108,7 +148,6 @@ def by_bridge(lab: Lab, names: Sequence[str], vault: Proxy, phase: float) -> flo
     lab.settings(vault=vault_as_init_writes(lab), rollout=AS_INIT_WRITES, poll={}, retain={})
     bridge = lab.start()  # one that has just seen a change would poll faster
     bridge.wait_for("state")
-    time.sleep(_START)
     _wait_for_poll(lab, vault)
     time.sleep(phase)
     written = time.time()
@@ -165,30 +204,79 @@ def by_hand(lab: Lab, names: Sequence[str]) -> float:
     return _seconds_until_all_have_it(lab, names, began)
 
 
+def until_unused(lab: Lab, vault: Proxy, tree: Path, **more: Json) -> float:
+    """Return the seconds from a write until `wait --until unused` of a checkout exits with 0."""
+    _map(lab, ["api"], **more)
+    lab.rotate("db")
+    lab.settings(vault=vault_as_init_writes(lab), rollout={"bake": "1s"})
+    lab.service("api", replicas=1, update={"Order": "stop-first", "Monitor": 5 * _NANO})
+    lab.swarm.wait_running(lab.name("api"), 1)
+    with Subject(tree).running(lab) as bridge:
+        eventually(lambda: lab.name("db") in lab.swarm.secret_names(lab.name("db")))
+        _wait(lab, Exit.DONE, "--instance", lab.name("bridge"), tree=tree)
+        assert bridge.stop() == 0
+    lab.settings(rollout=AS_INIT_WRITES, poll={}, retain={})
+    with Subject(tree).running(lab) as bridge:
+        bridge.wait_for("state")
+        _wait_for_poll(lab, vault)
+        time.sleep(POLL / 2)
+        written = time.time()
+        lab.rotate("db")
+        _wait(lab, Exit.DONE, "--until", "unused", tree=tree)
+        return time.time() - written
+
+
+@contextmanager
+def _lab(folder: Path, swarm: PrivateSwarm, vault: VaultServer) -> Iterator[tuple[Lab, Proxy]]:
+    folder.mkdir()
+    with closing(Lab(folder, swarm, vault)) as lab, closing(Proxy(vault.address, folder)) as proxy:
+        lab.vault_address = proxy.address
+        yield lab, proxy
+
+
+def _compare_with_by_hand(
+    lab: Lab, vault: Proxy, precheck: Json, services: int, writes: int
+) -> None:
+    names = [f"api{number}" for number in range(services)]
+    phases = [POLL * (number + 0.5) / writes for number in range(writes)]
+    means = {}
+    with overlay_network(lab) as network:
+        _deploy(lab, names, network)
+        for value, more in {"tested": {"precheck": precheck}, "untested": {}}.items():
+            print(f"{value}, from the write until all tasks have the value:")
+            _map(lab, names, **more)
+            means[value] = mean(by_bridge(lab, names, vault, phase) for phase in phases)
+        print(f"a typo: {with_a_typo(lab, names)}", flush=True)
+        control = by_hand(lab, names)
+    print(f"by hand: {control:.0f} s; load {os.getloadavg()[1]:.1f}")
+    for value, seconds in means.items():
+        print(f"the bridge's mean, {value}: {seconds:.0f} s, {seconds / control:.2f} x", flush=True)
+
+
 def main() -> None:
     """Measure, and print a line for each way to rotate."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--services", type=int, default=10)
     parser.add_argument("--phases", type=int, default=3, help="writes, spread over the poll")
     options = parser.parse_args()
-    names = [f"api{number}" for number in range(options.services)]
-    phases = [POLL * (number + 0.5) / options.phases for number in range(options.phases)]
     with (
         closing(RunDirectory()) as directory,
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,
         closing(VaultServer(directory.path / "vault")) as vault,
+        checkout(WITHOUT_PRECHECK) as release,
+        _precheck() as precheck,
     ):
         vault.start()
-        with closing(Lab(directory.path, swarm, vault)) as lab, overlay_network(lab) as net:
-            _deploy(lab, names, net)
-            print("by the bridge, from the write until all tasks have the value:")
-            with closing(Proxy(vault.address, lab.folder)) as proxy:
-                lab.vault_address = proxy.address
-                seconds = mean(by_bridge(lab, names, proxy, phase) for phase in phases)
-                print(f"a typo: {with_a_typo(lab, names)}", flush=True)
-            control = by_hand(lab, names)
-    print(f"by hand: {control:.0f} s; load {os.getloadavg()[1]:.1f}")
-    print(f"the bridge's mean: {seconds:.0f} s, {seconds / control:.2f} x")
+        with _lab(directory.path / "many", swarm, vault) as (lab, proxy):
+            _compare_with_by_hand(lab, proxy, precheck, options.services, options.phases)
+        with _lab(directory.path / "one", swarm, vault) as (lab, proxy):
+            seconds = until_unused(lab, proxy, ROOT, precheck=precheck)
+        with _lab(directory.path / "control", swarm, vault) as (lab, proxy):
+            control = until_unused(lab, proxy, release)
+    print(
+        f"one service, until `wait --until unused` exits: {seconds:.0f} s; with 0.11.0:"
+        f" {control:.0f} s, {seconds / control:.2f} x; load {os.getloadavg()[1]:.1f}"
+    )
 
 
 if __name__ == "__main__":

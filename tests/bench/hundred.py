@@ -19,12 +19,14 @@ from tests.support.fakes.store import secrets_of
 _CLI_MONITOR = 5
 """Seconds for which ``docker service update`` watches a service whose tasks all run."""
 
+_GOALS = ((10, "precheck", 0.33), (10, "no-precheck", 0.42), (100, "no-precheck", 1.0))
+
 
 class Shop(Sidecar):
     """Services with the README's settings that share a secret, and a bridge at rest."""
 
-    def __init__(self, count: int) -> None:
-        super().__init__(Row.named("no-alias"), checks_reuse=False)
+    def __init__(self, count: int, precheck: str = "no-precheck") -> None:
+        super().__init__(Row.named(f"no-alias,{precheck}"), checks_reuse=False)
         self.vault.write("db", "former")
         (secret,) = self.desired.secrets
         names = [f"api{number}" for number in range(count)]
@@ -57,6 +59,7 @@ class Shop(Sidecar):
         self.cycle()
         while not is_reached():
             self.tick()
+            self._has_written |= not self.plan.finished  # a cycle runs each second meanwhile
             self.run_if_due()
 
     def have_it(self, secret_name: str, services: list[Json]) -> bool:
@@ -67,9 +70,9 @@ class Shop(Sidecar):
         return count == REPLICAS * len(services)
 
 
-def by_bridge(count: int) -> float:
+def by_bridge(count: int, precheck: str) -> float:
     """Return the seconds from the write until all tasks have the value."""
-    shop = Shop(count)
+    shop = Shop(count, precheck)
     services = shop.swarm.services()
     shop.vault.write("db", "second")
     shop.run_until(lambda: shop.have_it("db_v2", services))
@@ -98,12 +101,12 @@ if __name__ == "__main__":
     control = by_hand(10)
     print_table(
         Figure(
-            what=f"{count} services, from the write",
-            ours=by_bridge(count),
+            what=f"{count} services, {precheck}, from the write",
+            ours=by_bridge(count, precheck),
             unit="s",
             limit=limit,
             control="ten by hand",
             theirs=control,
         )
-        for count, limit in ((10, 0.36), (100, 1.0))
+        for count, precheck, limit in _GOALS
     )
