@@ -11,7 +11,7 @@ No proxy and no ``~/.netrc`` is used, since bodies contain the data of Docker se
 
 import json
 import re
-from collections import deque
+import zlib
 from collections.abc import Iterator, Mapping
 from math import inf
 from typing import Any
@@ -164,16 +164,18 @@ class Connection:
             raise self._engine_error(answer.status_code, message)
         try:
             if right is SECRETS:
-                # It is received now, since only a request can be cancelled, and never copied whole.
-                return self._items_in(deque(answer.iter_content(CHUNK_SIZE)))
+                # It is received now, since only a request can be cancelled. Until it is parsed, the
+                # plain text of 10,000 would take 11 MB.
+                chunks = answer.iter_content(CHUNK_SIZE)
+                return self._items_in([zlib.compress(chunk, level=1) for chunk in chunks])
             return answer.json() if answer.content else None
         except _TRANSPORT_ERRORS as error:
             self.close()
             raise self._transport_error(error, AnswerLost) from None
 
-    def _items_in(self, chunks: deque[bytes]) -> Iterator[Json]:
+    def _items_in(self, compressed: list[bytes]) -> Iterator[Json]:
         try:
-            yield from parse_items(chunks.popleft() for _ in range(len(chunks)))
+            yield from parse_items(map(zlib.decompress, compressed))
         except ValueError as error:
             raise self._transport_error(error) from None
 
