@@ -53,8 +53,11 @@ MAX_SECRETS_READ_BY_ID = 10
 """Objects that are always requested by their ids: services in one request, Docker secrets in one
 each."""
 
-MAX_SHARE_OF_SERVICES_READ_BY_ID, MAX_SHARE_OF_SECRETS_READ_BY_ID = 1 / 4, 1 / 10
+MAX_SHARE_OF_SERVICES_READ_BY_ID, MAX_SHARE_OF_SECRETS_READ_BY_ID = 1 / 4, 1 / 40
 """In a large swarm, the shares of all objects above which listing everything is cheaper."""
+
+_SECRETS_FOR_A_SERVICE = 8
+"""About how many Docker secrets cost as much in a full read as one service or task."""
 
 
 Json = Mapping[str, Any]
@@ -119,9 +122,8 @@ class ObjectsToRefresh:
         most_services = max(
             MAX_SERVICES_READ_BY_ID, MAX_SHARE_OF_SERVICES_READ_BY_ID * len(view.services)
         )
-        most_secrets = max(
-            MAX_SECRETS_READ_BY_ID, MAX_SHARE_OF_SECRETS_READ_BY_ID * len(view.secrets)
-        )
+        size = len(view.secrets) + _SECRETS_FOR_A_SERVICE * (len(view.services) + len(view.tasks))
+        most_secrets = max(MAX_SECRETS_READ_BY_ID, MAX_SHARE_OF_SECRETS_READ_BY_ID * size)
         if (
             self.everything
             or len(self.services) > most_services
