@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from bridge.decide.hand_made import HandMade, find_hand_made_secrets
+from bridge.decide.inputs.fields import hold_until_conversion
 from bridge.model.configuration.desired import Desired, Rollout
 from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
 from bridge.model.cycle.actions import Action, Chain, MintGeneration, backoff_key_of
@@ -74,6 +75,9 @@ class Context:
     def unconfigured_versions(self) -> Mapping[str, Sequence[SecretVersion]]:
         """This bridge's versions of secrets that left the configuration, by secret name."""
         configured = {secret.name for secret in self.desired.secrets}
+        configured.update(
+            hold.secret for hold in self.unmet if hold == hold_until_conversion(hold.secret)
+        )
         return group_by_key((v.secret, v) for v in self.own_versions if v.secret not in configured)
 
     @cached_property

@@ -1,6 +1,7 @@
 """Says which fields a command for a whole secret with ``files: all`` concerns."""
 
 from collections.abc import Container, Iterator, Mapping, Sequence
+from itertools import zip_longest
 
 from bridge.decide.versions.field_writes import numbers_without_change
 from bridge.decide.versions.late_writes import unmirrored_vault_versions
@@ -24,13 +25,15 @@ def rollback_targets_of_fields(
     ahead = {s for s, versions in by_field.items() if unmirrored_vault_versions(document, versions)}
     targets: dict[str, int | str | None]
     if to is None:
-        targets = dict.fromkeys(sorted(ahead) or _replaced_last(by_field))
+        number, replaced = _latest_write(by_field)
+        is_mirrored = document is not None and document.current == number
+        targets = dict.fromkeys(replaced if is_mirrored else sorted(ahead) or replaced)
     else:
         targets = dict(_targets_at(to, by_field, ahead))
     if not targets:
         raise RequestRefused(
-            f"no field of {name} has such an earlier version",
-            hint=f"`vault-bridge status {name}` shows the version of each field",
+            f"no field of {name} has {'such an earlier version' if to else 'just been replaced'}",
+            hint=f"name the field, or a version with `--to`: see `vault-bridge status {name}`",
         )
     return targets
 
@@ -47,14 +50,18 @@ def _targets_at(
             yield secret, target.docker_name
 
 
-def _replaced_last(by_field: VersionsByField) -> list[str]:
-    """Return the secrets that were changed by the latest write which is not rolled back."""
-    numbers = {}
+def _latest_write(by_field: VersionsByField) -> tuple[int, list[str]]:
+    """Return the latest mirrored write that is not rolled back, and the secrets it has replaced."""
+    origins = {}
     for secret, versions in by_field.items():
-        kept = [version for version in versions if not version.rolled_back]
-        if len(kept) > 1 and kept[0].since:
-            numbers[secret] = kept[0].since.version
-    return [secret for secret, number in numbers.items() if number == max(numbers.values())]
+        for version, older in zip_longest(versions, versions[1:]):
+            is_repeat = older is not None and version.same == older.id
+            if not (version.rolled_back or is_repeat):
+                origins[secret] = version
+                break
+    numbers = {s: v.since.version if v.since else v.identity.version for s, v in origins.items()}
+    latest = max(numbers.values(), default=0)
+    return latest, [s for s in numbers if numbers[s] == latest and origins[s].since]
 
 
 def _version_at(number: int, versions: Sequence[SecretVersion]) -> SecretVersion | None:

@@ -204,23 +204,30 @@ def _with_repeated_fields(
 ) -> VaultReadAnswer:
     """Add which fields of ``files: all`` the current version of their path has left as they are."""
     documents, read = dict(fresh.documents), version_reader(vault)
-    for secret in (each for each in desired.secrets if each.field_of and each.name in names):
-        document = documents.get(secret.source)
-        versions = view.versions_of(desired.instance, secret.name)
+    secrets = {secret.name: secret for secret in desired.secrets}
+
+    def needs_no_version(write: Identity, version: SecretVersion) -> bool:
+        if version.secret not in secrets or version.field_name not in (read(write) or {}):
+            return version.id not in view.services_by_secret  # it has left the path
+        with suppress(ContentRefused):
+            secret = secrets[version.secret]
+            return _write_has_same_bytes_as_version(write, version, secret, read, swarm)
+        return False
+
+    of_names = (view.versions_of(desired.instance, name) for name in names)
+    for versions in (each for each in of_names if each and each[0].field_of):
+        source = versions[0].identity.source
         try:
-            for write in unmirrored_vault_versions(document, versions)[:1]:
-                if document and _write_has_same_bytes_as_version(
-                    write, versions[0], secret, read, swarm
-                ):
-                    known = document.fields or PathFields()
+            for write in unmirrored_vault_versions(documents.get(source), versions)[:1]:
+                if needs_no_version(write, versions[0]):
+                    known = documents[source].fields or PathFields()
                     known = replace(known, repeated=known.repeated | {versions[0].id})
-                    documents[secret.source] = replace(document, fields=known)
-        except ContentRefused, VaultRefused:
+                    documents[source] = replace(documents[source], fields=known)
+        except VaultRefused:
             continue
         except VaultError, SwarmError:
-            return VaultReadAnswer(
-                error="its latest write could not be compared", began=fresh.began
-            )
+            error = "its latest write could not be compared"
+            return VaultReadAnswer(error=error, began=fresh.began)
     return replace(fresh, documents=documents)
 
 

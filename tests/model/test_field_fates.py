@@ -38,6 +38,7 @@ def test_a_failed_typo_neither_comes_again_nor_holds_another_field(shop):
     assert shop.files("mailer2") == {"USER": "user-1", "DB": "db-two-2", "MAIL": "mail-one-1"}
     assert freed(shop.wait()) == {"DB"}
     assert "An earlier write to shop_MAIL is not confirmed" in shop.wait()["text"]
+    assert "from before v2" not in shop.wait()["text"]
 
     leak = shop.patch(KEY="key-two-2")
     shop.deploy("pay")
@@ -62,6 +63,39 @@ def test_the_correction_of_one_half_brings_the_other_half_too(shop):
     assert shop.files("api") == {"USER": "user-1", "DB": "db-one-1", "KEY": "key-two-2"}
     shop.patch(USER="user-2")
     assert shop.files("api") == {"USER": "user-2", "DB": "db-two-2", "KEY": "key-two-2"}
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_half_of_a_write_stays_held_with_its_other_half_and_holds_nothing_else(restarts):
+    shop = FieldShop()
+    shop.patch(KEY="key-two-2")
+    shop.patch(KEY="key-three-3")
+    shop.patch(USER="user-2", DB="")
+    shop.patch(KEY="key-five-5")
+    if restarts:
+        shop.restart()
+        shop.settle()
+    assert shop.files("api") == {"USER": "user-1", "DB": "db-one-1", "KEY": "key-five-5"}
+    assert "rollback" not in shop.status().documents["secrets/shop"].to_do
+
+
+@pytest.mark.parametrize("earlier", [{"OLD": None}, {"MAIL": ""}])
+def test_a_rollback_of_the_path_takes_the_latest_write_and_no_other(earlier):
+    shop = FieldShop(first=FIRST | {"OLD": "unmounted"})
+    shop.patch(KEY="key-two-2")
+    shop.patch(**earlier)
+    shop.patch(DB="db-wrong")
+    shop.operator.rollback("shop", None, "")
+    shop.settle()
+    assert shop.files("api") == {"USER": "user-1", "DB": "db-one-1", "KEY": "key-two-2"}
+
+
+def test_a_write_that_only_added_a_field_cannot_be_rolled_back():
+    shop = FieldShop()
+    shop.patch(KEY="key-two-2")
+    shop.patch(NEW="new-value")
+    with pytest.raises(RequestRefused):
+        shop.operator.rollback("shop", None, "")
 
 
 def test_two_patches_within_one_poll_are_two_writes(shop):

@@ -38,10 +38,7 @@ def expand_fields(desired: Desired, world: World) -> tuple[Desired, list[Hold]]:
             secrets.append(secret)
             continue
         if awaits_conversion(secret, desired.instance, world.swarm):
-            message = "the leading bridge has yet to label each of its fields as a secret"
-            holds.append(
-                Hold(secret=secret.name, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
-            )
+            holds.append(hold_until_conversion(secret.name))
             continue
         wanted = (
             field
@@ -53,6 +50,12 @@ def expand_fields(desired: Desired, world: World) -> tuple[Desired, list[Hold]]:
         if refused:
             holds.append(_hold_for_fields(secret, refused, world))
     return replace(desired, secrets=tuple(secrets)), holds
+
+
+def hold_until_conversion(name: str) -> Hold:
+    """Return the hold of a secret for which ``awaits_conversion`` is true."""
+    message = "the leading bridge has yet to label each of its fields as a secret"
+    return Hold(secret=name, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
 
 
 def awaits_conversion(secret: DesiredSecret, instance: str, swarm: SwarmView) -> bool:

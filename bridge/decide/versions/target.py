@@ -341,7 +341,7 @@ def find_target(
         destroyed=destroyed,
         deletions=deletions,
         hold=hold,
-        quiet_writes=_quiet_writes(secret, versions, world.vault) if hold else (),
+        quiet_writes=_quiet_writes(secret, versions, world.vault),
         alias_names=alias_names,
     )
     if current is None:
@@ -424,8 +424,10 @@ def _may_stand_for_later_write(
 def _quiet_writes(
     secret: DesiredSecret, versions: Sequence[SecretVersion], vault: VaultView
 ) -> Container[int]:
+    if not secret.field_of:
+        return ()
     document = vault.last_read.get(secret.source) or vault.result_for(secret.source)
-    if secret.field_of and isinstance(document, KvDocument):
+    if isinstance(document, KvDocument):
         return writes_that_kept_value(secret, versions, document)
     return ()
 

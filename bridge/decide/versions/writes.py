@@ -58,12 +58,12 @@ def unmirrored_writes(target: SecretTarget) -> set[Write]:
     while number + 1 in target.quiet_writes:
         number += 1
     last = number + 1
-    if target.current and hold.reason in (Reason.CONTENT_DAMAGED, Reason.PRECHECK_FAILED):
+    may_change_again = hold.reason in (Reason.CONTENT_DAMAGED, Reason.PRECHECK_FAILED)
+    # Of a field of `files: all`, the writes that did not change it are known.
+    if target.current and (may_change_again or target.secret.field_of):
         last = target.current.version
-    numbers = {last, *range(number + 1, last)}
-    if target.current and target.secret.field_of:
-        numbers.add(target.current.version)  # which earlier writes changed it may be unknown
-    return {(source, path_created, each) for each in numbers if each not in target.quiet_writes}
+    numbers = (each for each in range(number + 1, last + 1) if each not in target.quiet_writes)
+    return {(source, path_created, each) for each in numbers}
 
 
 def secrets_written_with(target: SecretVersion, swarm: SwarmView) -> list[str]:

@@ -1,7 +1,7 @@
 """Finds which fields a path with ``files: all`` has, and which of them a write has changed.
 
-Vault's metadata names no fields, so the values are read: those of each new version, of the one
-before it, and of the mirrored ones. Their digests stay in memory. So each version is read once for
+Vault's metadata names no fields, so the values are read: those of each new version, of the
+mirrored ones, and of those in between. Their digests stay in memory. So each version is read once for
 this, and a field whose bytes stay costs no write to the swarm.
 
 If a mirrored version cannot be read any more, its field counts as changed. It is then mirrored
@@ -136,22 +136,29 @@ class FieldReader:
 
     def _compare(self, readable: Sequence[Identity], newest: Sequence[SecretVersion]) -> PathFields:
         present = self._digests_of(readable[0]) or {}
-        for write in (*readable[1:2], *(v.identity for v in newest)) if newest else ():
-            if write in readable:
-                with suppress(VaultRefused):  # it was deleted since it was listed
-                    self._digests_of(write)
-        mirrored, exact = {version.field_name for version in newest}, self._digests.exact
-        repeated = (
+        self._read_earlier(w for w in readable if w in {version.identity for version in newest})
+        repeated = frozenset(
             version.id
-            for version in (newest if self._finds_repeats else ())
-            if (version.field_name, (exact(version.identity) or {}).get(version.field_name))
-            in present.items()
+            for version in newest
+            if (version.field_name, self._digest_in(version)) in present.items()
         )
+        # Which write has changed a field decides what must move together with it.
+        since = min((v.identity for v in newest if v.id not in repeated), default=readable[0])
+        self._read_earlier(w for w in readable if w > since or (newest and w in readable[:2]))
+        mirrored = {version.field_name for version in newest}
         return PathFields(
             names=tuple(sorted(_shown_names(present, present, mirrored))),
-            repeated=frozenset(repeated),
+            repeated=repeated if self._finds_repeats else frozenset(),
             changed=dict(self._changes(readable, mirrored)),
         )
+
+    def _read_earlier(self, writes: Iterable[Identity]) -> None:
+        for write in writes:
+            with suppress(VaultRefused):  # it was deleted since it was listed
+                self._digests_of(write)
+
+    def _digest_in(self, version: SecretVersion) -> bytes | None:
+        return (self._digests.exact(version.identity) or {}).get(version.field_name)
 
     def _changes(
         self, readable: Sequence[Identity], mirrored: Container[str]

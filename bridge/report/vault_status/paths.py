@@ -65,12 +65,13 @@ def _with_services_and_ages(statuses: Sequence[SecretStatus]) -> SecretStatus:
 
 def _with_versions(joined: SecretStatus, statuses: Sequence[SecretStatus]) -> SecretStatus:
     latest = max(statuses, key=lambda status: status.vault_version or 0)
+    origins = filter(None, (status.since for status in statuses))
     return replace(
         joined,
         vault_version=joined.seen.version if joined.seen else latest.vault_version,
         running_version=_running_version(statuses, joined.seen),
         vault_name=None,
-        since=latest.since,
+        since=max(origins, key=lambda origin: origin.version, default=None),
         unused=tuple(sorted({number for status in statuses for number in status.unused})),
         untouched=tuple(n for n in joined.untouched if all(n in s.untouched for s in statuses)),
     )

@@ -7,7 +7,6 @@ from dataclasses import replace
 from bridge.decide.status.outcome.answer import current_outcome, guesses_behind, outcomes_of
 from bridge.decide.status.standing import setback_of
 from bridge.decide.versions.aliases import alias_removal_step, leftover_aliases
-from bridge.decide.versions.field_writes import writes_with_value
 from bridge.model.cycle.conditions import Condition, Obstacle
 from bridge.model.cycle.findings import failures_of
 from bridge.model.cycle.world import World
@@ -191,11 +190,13 @@ def _restorable_version(
         return None
     readable = source.versions(document, vault.as_of)
     sound = (v for v in versions if v.confirmed and not (v.quarantined or v.declared_unused_at))
-    used = (version for version in sound if version.id in condition.delivery.in_use)
-    good = (write for version in used for write in writes_with_value(version, versions, document))
-    return next(
-        (v.version for v in good if v in readable and v.version == document.current - 1), None
-    )
+    good = (version.identity for version in sound if version.id in condition.delivery.in_use)
+    # A field of `files: all` has no version for the writes that left it alone.
+    before = first = document.current - 1
+    while first in condition.delivery.untouched and condition.delivery.field_of:
+        first -= 1
+    has_value = any(v.version == first and (v in readable or first < before) for v in good)
+    return before if has_value and any(write.version == before for write in readable) else None
 
 
 def _credential_expiry(condition: Condition, now: float) -> float | None:

@@ -1,5 +1,7 @@
 """Versions with a file for each field become a secret for each field, by labels alone."""
 
+from unittest.mock import patch
+
 from bridge.model.reasons import State
 from tests.model.harness.field_shop import FIRST
 from tests.model.harness.former_fields import assert_converted, former_shop, freed, states, upgrade
@@ -53,3 +55,11 @@ def test_a_rollback_stays_with_the_field_that_it_has_undone():
     assert (shop.tasks(), shop.aliases()) == (tasks, FIRST)
     shop.patch(DB="db-two-2")
     assert shop.aliases() == FIRST | {"DB": "db-two-2"}
+
+
+def test_a_conversion_that_is_refused_holds_the_secret():
+    shop = former_shop()
+    upgrade(shop)
+    with patch("bridge.loop.reconcile.convert_to_fields", return_value={"shop": "not granted"}):
+        shop.seconds_pass(3)
+    assert [(c.state, c.message) for c in shop.plan.conditions] == [(State.HELD, "not granted")]
