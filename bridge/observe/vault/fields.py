@@ -1,8 +1,8 @@
 """Finds which fields a path with ``files: all`` has, and which of them a write has changed.
 
 Vault's metadata names no fields, so the values are read: those of each new version, of the
-mirrored ones, and of those in between. Their digests stay in memory. So each version is read once for
-this, and a field whose bytes stay costs no write to the swarm.
+mirrored ones, and of those in between. Their digests stay in memory. So each version is read once
+for this, and a field whose bytes stay costs no write to the swarm.
 
 If a mirrored version cannot be read any more, its field counts as changed. It is then mirrored
 again, which restarts no service.

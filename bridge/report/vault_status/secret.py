@@ -16,7 +16,7 @@ from bridge.model.text.times import timestamp, timestamp_or_none
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.outcome import Version, VersionOutcome
-from bridge.model.versions.source import InvalidatedBy, Source
+from bridge.model.versions.source import Identity, InvalidatedBy, Source
 from bridge.report.vault_status.advice import RequestPath, VaultUserAdviser
 from bridge.report.vault_status.documents import Certificate, SecretStatus, ServiceStatus
 from bridge.report.vault_status.wording import Summary
@@ -191,12 +191,17 @@ def _restorable_version(
     readable = source.versions(document, vault.as_of)
     sound = (v for v in versions if v.confirmed and not (v.quarantined or v.declared_unused_at))
     good = (version.identity for version in sound if version.id in condition.delivery.in_use)
-    # A field of `files: all` has no version for the writes that left it alone.
-    before = first = document.current - 1
-    while first in condition.delivery.untouched and condition.delivery.field_of:
-        first -= 1
-    has_value = any(v.version == first and (v in readable or first < before) for v in good)
-    return before if has_value and any(write.version == before for write in readable) else None
+    previous = next((write for write in readable if write.version == document.current - 1), None)
+    if previous and any(_has_value_of(previous, version, condition) for version in good):
+        return previous.version
+    return None
+
+
+def _has_value_of(write: Identity, mirrored: Identity, condition: Condition) -> bool:
+    """A field of ``files: all`` has no version for the writes that left it alone."""
+    between = set(range(mirrored.version + 1, write.version + 1))
+    is_earlier = mirrored.path_created == write.path_created and bool(between)
+    return write == mirrored or (is_earlier and between.issubset(condition.delivery.untouched))
 
 
 def _credential_expiry(condition: Condition, now: float) -> float | None:
