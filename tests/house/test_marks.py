@@ -30,6 +30,7 @@ READERS = {
     "rollout/judging/verdict.py",
     "rollout/units.py",
     "status/progress.py",  # only to show when a rollout began
+    "versions/field_labels.py",  # converts them
     "versions/late_writes.py",
     "versions/operators.py",
 }
