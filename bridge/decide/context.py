@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from bridge.decide.hand_made import HandMade, find_hand_made_secrets
-from bridge.decide.inputs.fields import hold_until_conversion
 from bridge.model.configuration.desired import Desired, Rollout
 from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
 from bridge.model.cycle.actions import Action, Chain, MintGeneration, backoff_key_of
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.memory import Backoff, Memory
 from bridge.model.cycle.world import World
+from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.health import Health
 from bridge.model.swarm.service import Service
@@ -144,6 +144,12 @@ def backoff_of(action: Action, context: Context) -> Backoff | None:
 def backoffs_of(chain: Chain, context: Context) -> list[Backoff]:
     """Return the backoffs that delay any of a sequence of actions after earlier failures."""
     return [backoff for action in chain if (backoff := backoff_of(action, context))]
+
+
+def hold_until_conversion(name: str) -> Hold:
+    """Return the hold of a secret with ``files: all`` whose versions still store several files."""
+    message = "the leading bridge has yet to label each of its fields as a secret"
+    return Hold(secret=name, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
 
 
 def hold_for_backoff(name: str, service: str, backoff: Backoff) -> Hold:

@@ -15,6 +15,7 @@ knows of ``files: all``. The rules are:
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
+from bridge.decide.context import hold_until_conversion
 from bridge.model.advice.sentences import RENAME_FIELD
 from bridge.model.advice.step import Step
 from bridge.model.configuration.desired import MAX_FILES, Desired, DesiredSecret
@@ -50,12 +51,6 @@ def expand_fields(desired: Desired, world: World) -> tuple[Desired, list[Hold]]:
         if refused:
             holds.append(_hold_for_fields(secret, refused, world))
     return replace(desired, secrets=tuple(secrets)), holds
-
-
-def hold_until_conversion(name: str) -> Hold:
-    """Return the hold of a secret for which ``awaits_conversion`` is true."""
-    message = "the leading bridge has yet to label each of its fields as a secret"
-    return Hold(secret=name, reason=Reason.LOOKING_AGAIN, message=message, waits=True)
 
 
 def awaits_conversion(secret: DesiredSecret, instance: str, swarm: SwarmView) -> bool:
