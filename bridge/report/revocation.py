@@ -6,7 +6,11 @@
 from collections.abc import Iterator, Sequence
 from itertools import dropwhile
 
-from bridge.decide.status.outcome.answer import current_outcome, guesses_behind
+from bridge.decide.status.outcome.answer import (
+    are_all_successors_tested,
+    current_outcome,
+    guesses_behind,
+)
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
@@ -22,7 +26,7 @@ def revocation_advice(condition: Condition, values: str) -> str:
     outcome = current_outcome(condition)
     if outcome is None or not outcome.is_finished:
         return f"The latest rotation is not confirmed, so do not revoke {values} yet."
-    if not outcome.tested:
+    if not (outcome.tested and are_all_successors_tested(condition)):
         return f"{UNTESTED}: test it before you revoke {values}."
     if outcome.fields and outcome.fields.unread:
         return f"You can revoke {values}, but {unread_versions_text(outcome.fields)}."

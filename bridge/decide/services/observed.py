@@ -72,6 +72,7 @@ class ServiceObservation:
     baked_at: float | None = None
     is_past_short_bake: bool = False
     verification: Verification | None = None
+    is_verified: bool = False
     awaits: tuple[Reason, str] | None = None
     refuted: str = ""
     crashing: str = ""
@@ -167,8 +168,8 @@ def _with_verification_result(
 
     # A result counts only for these very tasks and versions.
     verification = Verification(service.name, tasks | unverified, probe)
-    observed = replace(observed, verification=verification)
     result = context.world.verified.get(verification, VERIFICATION_PENDING)
+    observed = replace(observed, verification=verification, is_verified=bool(result.passed))
     if result.passed is None:
         message = "it is being verified"
         if result.message:

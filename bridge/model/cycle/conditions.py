@@ -112,6 +112,8 @@ class Delivery:
         current_id: The mirrored copy of Vault's current version, or the newest generation; empty if
             there is none.
         files_to_test: For each replaced field that no precheck has tested, the files that have it.
+        files_with_successors: The same for each field with an unused value, whichever write has
+            replaced it.
         field_of: The secret with ``files: all`` of which it is a field; otherwise empty.
         untouched: The numbers of the recent writes that are known not to have changed its bytes.
         in_tasks, in_specs, in_use: The ids of its versions that a live task has, that a service's
@@ -135,6 +137,7 @@ class Delivery:
     field_of: str = ""
     has_precheck: bool = False
     files_to_test: tuple[frozenset[str], ...] = ()
+    files_with_successors: tuple[frozenset[str], ...] = ()
     in_tasks: tuple[str, ...] = ()
     in_specs: tuple[str, ...] = ()
     in_use: tuple[str, ...] = ()

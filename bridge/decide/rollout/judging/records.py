@@ -302,7 +302,7 @@ def close_rollout_record(rollout: Assessment, change: SecretChange) -> Annotate:
         change.record,
         done=timestamp(rollout.context.now),
         untried=deferred,
-        verified=rollout.observed.verification is not None,
+        verified=rollout.observed.is_verified,
     )
     put = {ROLL + service.id: record.write()}
     obsolete = {BLOCKED + service.id, WAS_UP + service.id}

@@ -5,6 +5,7 @@ here. So one of a thousand services can lose a task without all being decided ag
 ``precheck`` runs is also known only after the cycle's decision.
 """
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from bridge.model.cycle.conditions import Condition, Obstacle
@@ -48,11 +49,21 @@ def _is_tested(condition: Condition) -> bool:
     """
     if condition.delivery.has_precheck and not condition.unchecked:
         return True
+    return _have_services_tested(condition, condition.delivery.files_to_test)
+
+
+def are_all_successors_tested(condition: Condition) -> bool:
+    """Return whether each unused value has a tested successor, also from an earlier write."""
+    by_field = condition.delivery.files_with_successors
+    return not by_field or _have_services_tested(condition, by_field)
+
+
+def _have_services_tested(condition: Condition, files_by_field: Iterable[frozenset[str]]) -> bool:
     evidence = [service.evidence for service in condition.services]
     mounted = frozenset(file for each in evidence for file in each.files)
     tested = {file for each in evidence for file in each.tested_files}
     if not tested or (condition.source and condition.source.leased):
         return bool(tested)  # the files of an issued credential make up one login
     # Each replaced field needs a test in every file that services have it in, and in at least one.
-    by_field = [files & mounted for files in condition.delivery.files_to_test] or [mounted]
+    by_field = [files & mounted for files in files_by_field] or [mounted]
     return all(files and files <= tested for files in by_field)

@@ -24,6 +24,7 @@ from bridge.model.cycle.actions import Action, Annotate, CreateSecret, MintGener
 from bridge.model.cycle.conditions import Condition, Delivery, Obstacle, ServiceCondition
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
+from bridge.model.stored.content_dates import FieldRecord
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import KvDocument
@@ -119,6 +120,7 @@ def with_delivery(
         is_issuing=_is_issuing(source, reason, is_created=row.name in decided.creating),
         obstacles=tuple(waits_for),
         files_to_test=_files_to_test(complete, claimed),
+        files_with_successors=_files_with_successors(complete, versions),
         has_precheck=delivery.has_precheck or _has_passed_precheck(complete, claimed),
     )
     return replace(condition, services=services, delivery=delivery)
@@ -269,10 +271,23 @@ def _files_to_test(
     record = complete.fields if complete else None
     if not (complete and record and record.files):
         return ()
-    return tuple(
-        frozenset(file for file, names in record.files.items() if name in names)
-        for name in sorted(_untested_fields(complete, outcomes))
+    return _files_with(_untested_fields(complete, outcomes), record)
+
+
+def _files_with_successors(
+    complete: SecretVersion | None, versions: Iterable[SecretVersion]
+) -> tuple[frozenset[str], ...]:
+    if not (complete and complete.fields):
+        return ()
+    gone = {name for v in versions if v.unused for name in complete.fields.gone.get(v.id, ())}
+    return _files_with(
+        gone.intersection(complete.fields.dates) - complete.prechecked, complete.fields
     )
+
+
+def _files_with(fields: set[str], record: FieldRecord) -> tuple[frozenset[str], ...]:
+    files = record.files or {"": fields}
+    return tuple(frozenset(f for f in files if name in files[f]) for name in sorted(fields))
 
 
 def _rollout_state(
