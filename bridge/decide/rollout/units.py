@@ -7,6 +7,7 @@ their try together. Versions are a unit if any of these ties them, directly or t
 - One write to Vault has changed them.
 - They are a certificate and its key.
 - An operator has named them in one `retry`.
+- They are fields that one precheck reads: it has tried only their newest values together.
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping
@@ -73,9 +74,16 @@ def _ties_of_due_versions(rollout: ServiceRollout) -> _Ties:
     is_resumed = any(request and request.do == RequestCommand.RESUME for request in requests)
     for name, binding in rollout.bindings.items():
         target, due = binding.target, binding.wanted
-        if binding.is_rollback or due is None or not target.versions:
+        if not target.versions:
             continue
-        newest = target.versions[0]
+        newest, unmirrored = target.versions[0], unmirrored_writes(target)
+        ties[name] = set()
+        if target.secret.field_of and (
+            unmirrored or binding.is_rollback or binding.current != newest
+        ):
+            ties[name].update((target.secret.field_of, each) for each in target.secret.prechecks)
+        if binding.is_rollback or due is None:
+            continue
         has_failed = newest.is_quarantined_for(rollout.service.id, *FAILURE_CAUSES)
         # A rollback takes only its own field, but the others get no later value without it.
         is_rolled_back = newest.is_quarantined_for(rollout.service.id, QuarantineCause.OPERATOR)
@@ -83,8 +91,7 @@ def _ties_of_due_versions(rollout: ServiceRollout) -> _Ties:
             has_failed or (is_rolled_back and (is_resumed or _is_repeat(newest)))
         ):
             due = newest
-        ties[name] = set() if due == binding.current else _ties_of(rollout, due)
-        ties[name].update(unmirrored_writes(target))
+        ties[name].update(unmirrored, () if due == binding.current else _ties_of(rollout, due))
     return ties
 
 

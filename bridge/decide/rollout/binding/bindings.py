@@ -183,7 +183,13 @@ class Binding:
 
     def version_before(self, version: SecretVersion) -> SecretVersion | None:
         """Return the version that ``version`` has replaced in the service, or would replace."""
-        return self._baseline_of(version) if version == self.current else self.current
+        if version != self.current:
+            return self.current
+        if version.finished_rollout_to(self.service.id) and not version.baseline_ids(
+            self.service.id
+        ):
+            return self.target.good_version_before(version, self.service.id)  # it is not recorded
+        return self._baseline_of(version)
 
     def _baseline_of(self, version: SecretVersion) -> SecretVersion | None:
         baseline_ids = version.baseline_ids(self.service.id)

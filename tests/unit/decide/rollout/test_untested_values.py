@@ -145,3 +145,15 @@ def test_it_returns_to_the_new_value_for_good_if_the_former_one_is_revoked():
     shop.seconds_pass(100)
     assert (shop.values("worker"), shop.updates.count("worker")) == ({"right"}, 3)
     assert shop.updates.count("web") == 1
+
+
+def test_it_does_not_stay_on_an_earlier_typo_to_which_it_was_rolled_back():
+    shop = Shop()
+    shop.add("a_worker", needs_login=False, check=CHECK)
+    shop.add("web", Order="start-first", FailureAction="rollback", logs_in_after=20)
+    shop.start()
+    shop.vault.write("db", "typo")
+    shop.seconds_pass(45)
+    shop.vault.write("db", "typo2")
+    shop.run_until(lambda: shop.values("a_worker") == {"typo2"})
+    shop.run_until(lambda: shop.values("a_worker") == shop.values("web") == {"former"})

@@ -1,0 +1,81 @@
+"""Fields of one path of which a test, a failure or a rollback concerns only some."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.apply import prechecks
+from bridge.decide.rollout.assessing import status
+from bridge.model.configuration.probe import Probe
+from bridge.report.revocation import revocation_lines
+from tests.model.harness.field_shop import ALL, FieldShop, listing
+from tests.support.fakes.application import Application
+from tests.unit.decide.versions.test_prechecks import PRECHECK, Server
+
+PASSWORD = replace(PRECHECK, password_field="DB")
+LOGIN = replace(PASSWORD, user_field="USER")
+
+
+@pytest.fixture(autouse=True)
+def server_that_accepts_all(monkeypatch):
+    monkeypatch.setattr(prechecks, "start_in_thread", Server().start)
+    monkeypatch.setattr(prechecks, "try_value", lambda _precheck, _fields: None)
+
+
+def advice(shop):
+    return " ".join(revocation_lines(shop.plan.conditions))
+
+
+def test_a_tested_write_does_not_vouch_for_an_earlier_untested_one():
+    secret = replace(listing("DB", "KEY"), prechecks=(PASSWORD,))
+    shop = FieldShop((secret,), {"DB": "db-one-1", "KEY": "key-one-1"}, {"api": ("DB", "KEY")})
+    shop.patch(DB="db-two-2")
+    assert "You can revoke" in advice(shop)
+
+    shop.patch(KEY="key-wrong")
+    shop.patch(DB="db-three-3")
+    assert "untested" in advice(shop)
+    assert "You can revoke" not in advice(shop)
+
+
+def test_a_failed_verification_that_an_expiry_overrules_is_no_test(monkeypatch):
+    shop = FieldShop(mounts={"api": ("KEY",)})
+    shop.desired = replace(shop.desired, verify=(Probe(services="api", http="http://api"),))
+    shop.refuted.add("api")
+    observe = status.observe_service
+    monkeypatch.setattr(
+        status, "observe_service", lambda *args, **_: observe(*args, baseline_expires=True)
+    )
+    shop.patch(KEY="key-typo")
+    assert shop.files("api") == {"KEY": "key-typo"}
+    assert "untested" in advice(shop)
+
+
+@pytest.mark.parametrize("request_", ["rollback", "pause"])
+def test_no_service_gets_a_login_that_the_precheck_has_not_tried(request_):
+    shop = FieldShop((replace(ALL, prechecks=(LOGIN,)),), mounts={"api": ("USER", "DB")})
+    if request_ == "pause":
+        shop.operator.pause("shop_USER", "")
+    shop.patch(USER="user-2")
+    if request_ == "rollback":
+        shop.operator.rollback("shop_USER", None, "")
+        shop.settle()
+
+    shop.patch(DB="db-two-2")
+    assert shop.files("api") == {"USER": "user-1", "DB": "db-one-1"}
+    assert shop.wait()["exit_code"] == 3
+
+    shop.operator.resume("shop_USER", "")
+    shop.settle()
+    assert shop.files("api") == {"USER": "user-2", "DB": "db-two-2"}
+
+
+@pytest.mark.parametrize(("web", "checks"), [(("USER",), ()), (("USER", "DB"), (PASSWORD,))])
+def test_a_service_that_has_baked_on_a_failed_write_leaves_all_of_it(web, checks):
+    secret = replace(ALL, prechecks=checks)
+    shop = FieldShop((secret,), mounts={"a_worker": ("USER", "DB"), "web": web})
+    shop.configure_rollout(bake=15.0, starts_with_one=False)
+    shop.swarm.applications["web"] = Application(logs_in=lambda v: "user-typo" not in v, start=8)
+    shop.write(USER="user-typo", DB="db-two-2")
+    shop.seconds_pass(150)
+    assert shop.files("a_worker") == {"USER": "user-1", "DB": "db-one-1"}
