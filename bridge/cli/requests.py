@@ -431,7 +431,8 @@ def rollback(operator: Operator, *, name: str, to: int | str | None, reason: str
     more. It warns of a version that was declared unused. It needs `--to` for such a version if
     Vault cannot be read, and always for a destroyed one. Needs only the swarm.
 
-    A certificate and its key go back together. An expired certificate is refused.
+    A certificate and its key go back together, as do fields of `files: all` that one precheck
+    reads. An expired certificate is refused.
     """
     return operator.rollback(name, to, reason)
 

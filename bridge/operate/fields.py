@@ -1,12 +1,16 @@
 """Says which fields a command for a whole secret with ``files: all`` concerns."""
 
 from collections.abc import Container, Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import zip_longest
 
 from bridge.decide.versions.field_writes import numbers_without_change
 from bridge.decide.versions.late_writes import unmirrored_vault_versions
+from bridge.model.configuration.desired import Desired
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import KvDocument
+from bridge.model.versions.names import docker_base_name_of_file
 from bridge.operate.refusal import RequestRefused
 
 VersionsByField = Mapping[str, Sequence[SecretVersion]]
@@ -36,6 +40,23 @@ def rollback_targets_of_fields(
             hint=f"name the field, or a version with `--to`: see `vault-bridge status {name}`",
         )
     return targets
+
+
+def rollback_targets_of_login(
+    target: SecretVersion, desired: Desired, swarm: SwarmView
+) -> Iterator[SecretVersion]:
+    """Yield the versions that a precheck last tried with a field's rollback target, if replaced."""
+    own = swarm.versions_of(target.instance, target.secret)
+    later = [version.identity.version for version in own if target.order < version.order]
+    whole = next((secret for secret in desired.secrets if secret.name == target.field_of), None)
+    for precheck in whole.prechecks if whole and later else ():
+        names = {docker_base_name_of_file(target.field_of, field) for field in precheck.fields}
+        for name in sorted(names - {target.secret}) if target.secret in names else ():
+            versions = swarm.versions_of(target.instance, name)
+            with suppress(RequestRefused):  # without that version, the command only warns
+                mate = _version_at(min(later) - 1, versions) if versions else None
+                if mate and mate != versions[0] and not mate.is_gone:
+                    yield mate
 
 
 def _targets_at(

@@ -71,7 +71,7 @@ from bridge.model.text.times import exact_timestamp, parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Identity, InvalidatedBy, Source
 from bridge.observe.swarm.read import read_swarm_view
-from bridge.operate.fields import rollback_targets_of_fields
+from bridge.operate.fields import rollback_targets_of_fields, rollback_targets_of_login
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.rollback import (
     choose_rollback_target,
@@ -341,6 +341,9 @@ class Operator:
         """Write a rollback, and one for each other half of its pair; return the text to print."""
         requests = {target.secret: request}
         targets = rollback_targets_of_pair(target, view, self._clock())
+        named = {*(v.secret for v in targets), *(self._batch.names if self._batch else ())}
+        mates = rollback_targets_of_login(target, self._desired, view)
+        targets += {v.secret: v for v in mates if v.secret not in named}.values()
         for half in targets[1:]:
             requests[half.secret] = self._build_request(
                 RequestCommand.ROLLBACK,
@@ -357,7 +360,7 @@ class Operator:
             f"The same write changed {name}, which is not rolled back. If the two work only"
             f" together, run `vault-bridge rollback {name}` too."
             for name in secrets_written_with(target, view)
-            if name not in (*requests, *(self._batch.names if self._batch else ()))
+            if name not in (*requests, *named)
         ]
         self.expected += [
             ExpectedVersion(secret=v.secret, version=v.identity.version, created=v.identity.created)

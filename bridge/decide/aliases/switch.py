@@ -41,7 +41,7 @@ from bridge.model.cycle.actions import Annotate, RollService, SwitchAlias, WakeU
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias, alias_labels, former_aliases_label
-from bridge.model.stored.marks import QuarantineCause
+from bridge.model.stored.marks import FAILURE_CAUSES, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.releases import failed_release
 from bridge.model.swarm.service import PAUSED, UPDATE_IN_PROGRESS, Service, ServiceMode
@@ -547,18 +547,28 @@ def _holds_to_keep_writes_whole(
             continue
         for rollout in services.users[name]:
             writes = _writes_lacking_in_alias(name, rollout, services)
+            waits = any(
+                h.secret == name and h.reason == Reason.WAITING_FOR_TURN for h in rollout.holds
+            )
             for other in sorted(rollout.bindings.keys() - going):
-                if writes and writes & _writes_lacking_in_alias(other, rollout, services):
+                if writes and writes & _writes_lacking_in_alias(
+                    other, rollout, services, is_awaited=waits
+                ):
                     yield _hold_for_other_alias(name, other, switches, services)
 
 
 def _writes_lacking_in_alias(
-    name: str, rollout: ServiceRollout, services: RolloutDecision
+    name: str, rollout: ServiceRollout, services: RolloutDecision, *, is_awaited: bool = False
 ) -> set[Write]:
+    """Include a write that is set aside, if it has failed or the service waits for it."""
     aliases, binding = services.aliases.get(name), rollout.bindings[name]
     if not (aliases and aliases.held and binding.wanted):
         return set()
-    return writes_between(aliases.held, binding.wanted, binding.target.all_versions)
+    newest = next(iter(binding.target.versions), binding.wanted)
+    counts = is_awaited or newest.is_quarantined_for(rollout.service.id, *FAILURE_CAUSES)
+    return writes_between(
+        aliases.held, newest if counts else binding.wanted, binding.target.all_versions
+    )
 
 
 def _hold_for_other_alias(

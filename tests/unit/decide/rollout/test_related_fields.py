@@ -8,7 +8,7 @@ from bridge.apply import prechecks
 from bridge.decide.rollout.assessing import status
 from bridge.model.configuration.probe import Probe
 from bridge.report.revocation import revocation_lines
-from tests.model.harness.field_shop import ALL, FieldShop, listing
+from tests.model.harness.field_shop import ALL, FIRST, FieldShop, listing
 from tests.support.fakes.application import Application
 from tests.unit.decide.versions.test_prechecks import PRECHECK, Server
 
@@ -79,3 +79,28 @@ def test_a_service_that_has_baked_on_a_failed_write_leaves_all_of_it(web, checks
     shop.write(USER="user-typo", DB="db-two-2")
     shop.seconds_pass(150)
     assert shop.files("a_worker") == {"USER": "user-1", "DB": "db-one-1"}
+    assert shop.aliases() == FIRST
+
+
+@pytest.mark.parametrize("checks", [(), (LOGIN,)])
+def test_half_of_a_resumed_write_does_not_reach_a_deploy(checks):
+    shop = FieldShop((replace(ALL, prechecks=checks),), mounts={"api": ("USER", "DB")})
+    shop.patch(USER="user-2", DB="db-two-2")
+    shop.operator.rollback("shop", None, "")
+    shop.settle()
+    shop.operator.resume("shop_DB", "")
+    shop.settle()
+    shop.deploy("api")
+    assert shop.files("api") == {"USER": "user-1", "DB": "db-one-1"}
+
+    shop.operator.resume("shop_USER", "")
+    shop.settle()
+    assert shop.aliases() == FIRST | {"USER": "user-2", "DB": "db-two-2"}
+
+
+def test_a_rollback_of_a_password_takes_its_user_along_and_nothing_else():
+    shop = FieldShop((replace(ALL, prechecks=(LOGIN,)),), mounts={"api": ("USER", "DB", "KEY")})
+    shop.patch(USER="user-2", DB="db-two-2", KEY="key-two-2")
+    assert "shop_USER makes a pair" in shop.operator.rollback("shop_DB", None, "")
+    shop.settle()
+    assert shop.files("api") == {"USER": "user-1", "DB": "db-one-1", "KEY": "key-two-2"}
