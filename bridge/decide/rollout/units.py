@@ -74,16 +74,10 @@ def _ties_of_due_versions(rollout: ServiceRollout) -> _Ties:
     is_resumed = any(request and request.do == RequestCommand.RESUME for request in requests)
     for name, binding in rollout.bindings.items():
         target, due = binding.target, binding.wanted
-        if not target.versions:
+        ties[name] = _prechecks_of_field_that_is_behind(binding)
+        if binding.is_rollback or due is None or not target.versions:
             continue
-        newest, unmirrored = target.versions[0], unmirrored_writes(target)
-        ties[name] = set()
-        if target.secret.field_of and (
-            unmirrored or binding.is_rollback or binding.current != newest
-        ):
-            ties[name].update((target.secret.field_of, each) for each in target.secret.prechecks)
-        if binding.is_rollback or due is None:
-            continue
+        newest = target.versions[0]
         has_failed = newest.is_quarantined_for(rollout.service.id, *FAILURE_CAUSES)
         # A rollback takes only its own field, but the others get no later value without it.
         is_rolled_back = newest.is_quarantined_for(rollout.service.id, QuarantineCause.OPERATOR)
@@ -91,8 +85,18 @@ def _ties_of_due_versions(rollout: ServiceRollout) -> _Ties:
             has_failed or (is_rolled_back and (is_resumed or _is_repeat(newest)))
         ):
             due = newest
-        ties[name].update(unmirrored, () if due == binding.current else _ties_of(rollout, due))
+        ties[name].update(() if due == binding.current else _ties_of(rollout, due))
+        ties[name].update(unmirrored_writes(target))
     return ties
+
+
+def _prechecks_of_field_that_is_behind(binding: Binding) -> set[Hashable]:
+    target, secret = binding.target, binding.target.secret
+    if not (secret.field_of and secret.prechecks and target.versions):
+        return set()
+    if binding.is_rollback or binding.current != target.versions[0] or unmirrored_writes(target):
+        return {(secret.field_of, precheck) for precheck in secret.prechecks}
+    return set()
 
 
 def _is_repeat(version: SecretVersion) -> bool:

@@ -566,6 +566,11 @@ class SecretVersion:
         record = self.records.get(service_id)
         return parse_seconds(record.at) if record and not record.skipped else None
 
+    def was_rollback_target_of(self, service_id: str) -> bool:
+        """Return whether a service's latest rollout to this version was a rollback."""
+        record = self.records.get(service_id)
+        return record is not None and record.is_rollback
+
     def record_if_no_task_ran_and_not_good(self, service_id: str) -> RollRecord | None:
         """Return a service's rollout record if the rollout finished with no task to prove it.
 

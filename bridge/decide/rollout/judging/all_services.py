@@ -79,9 +79,8 @@ def _verdict_to_extend(
 
 def _must_leave(binding: Binding, version: SecretVersion, failed_at: float) -> bool:
     service_id = binding.service.id
-    record = version.records.get(service_id)
     is_recent = (version.service_updated_at(service_id) or 0.0) > failed_at
-    if is_recent and not (record and record.is_rollback):
+    if is_recent and not version.was_rollback_target_of(service_id):
         return False  # it has returned to the version, since it fails without it
     former = binding.target.good_version_before(version, service_id)
     return bool(former or version.baseline_ids(service_id))

@@ -1,24 +1,29 @@
 """Fields of one path of which a test, a failure or a rollback concerns only some."""
 
+from concurrent.futures import Future
 from dataclasses import replace
 
 import pytest
 
 from bridge.apply import prechecks
 from bridge.decide.rollout.assessing import status
-from bridge.model.configuration.probe import Probe
+from bridge.model.configuration.probe import Engine, Precheck, Probe
 from bridge.report.revocation import revocation_lines
 from tests.model.harness.field_shop import ALL, FIRST, FieldShop, listing
 from tests.support.fakes.application import Application
-from tests.unit.decide.versions.test_prechecks import PRECHECK, Server
 
-PASSWORD = replace(PRECHECK, password_field="DB")
+PASSWORD = Precheck(engine=Engine.REDIS, host="db", port=6379, user_field="", password_field="DB")
 LOGIN = replace(PASSWORD, user_field="USER")
 
 
 @pytest.fixture(autouse=True)
 def server_that_accepts_all(monkeypatch):
-    monkeypatch.setattr(prechecks, "start_in_thread", Server().start)
+    def run_at_once(call):
+        result = Future()
+        result.set_result(call())
+        return result
+
+    monkeypatch.setattr(prechecks, "start_in_thread", run_at_once)
     monkeypatch.setattr(prechecks, "try_value", lambda _precheck, _fields: None)
 
 
