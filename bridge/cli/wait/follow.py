@@ -169,11 +169,14 @@ def with_untested_values_held(goal: WaitGoal, verdicts: Verdicts) -> Verdicts:
     changes = _changes(goal, verdicts)
     held = {}
     for key, verdict in verdicts.items():
-        replaced = [name for name in _changed_fields(verdict) if name in changes.replaced]
-        if not (replaced and verdict.outcome) or verdict.outcome.tested:
+        asked = (name for name in _changed_fields(verdict) if name in changes.replaced)
+        untested = [
+            name for name in asked if not (verdict.outcome and verdict.outcome.has_tested({name}))
+        ]
+        if not untested:
             continue
         # A field that was not compared may still have its former value.
-        former = "version" if changes.not_compared else f"value of {join_with_and(replaced)}"
+        former = "version" if changes.not_compared else f"value of {join_with_and(untested)}"
         held[key] = replace(
             verdict,
             result=WaitResult.HELD,
@@ -202,7 +205,8 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
         yield warning
     if wait_exit_code(verdicts) == Exit.DONE:
         yield _success_line(goal, verdicts, waited)
-        yield from _advice_lines(verdicts)
+        # That sentence would be about an earlier write, of which the last line has warned by name.
+        yield from _advice_lines(verdicts, already_said=KEEP_FORMER_VALUE)
     else:
         outcome = "failed" if wait_exit_code(verdicts) == Exit.ROLL_FAILED else "is not confirmed"
         keep_former = all(verdict.keep_former for verdict in verdicts.values())
@@ -294,6 +298,7 @@ def _rotations(goal: WaitGoal, verdicts: Verdicts) -> dict[tuple[str, str], Vers
             rotations[key] = replace(
                 outcome,
                 fields=FieldChanges.of(replaced=replaced),
+                tested=outcome.has_tested(replaced),
                 freed=tuple(value for value in values if value.fields),
                 former_version=outcome.former_version or _only_earlier_version(verdict),
             )

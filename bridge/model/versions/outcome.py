@@ -122,6 +122,7 @@ class VersionOutcome:
         untried: The version that was replaced before any service had it. It is not in ``freed``.
         bystanders: For a path with ``files: all``: the secrets of the fields that it has left
             alone, and to which an earlier write is unfinished.
+        tested_fields: For such a path: the replaced fields that count as tested, if not all do.
     """
 
     path: str
@@ -134,6 +135,11 @@ class VersionOutcome:
     freed: tuple[FreedValue, ...] = ()
     untried: int | None = None
     bystanders: tuple[str, ...] = ()
+    tested_fields: tuple[str, ...] = ()
+
+    def has_tested(self, fields: set[str]) -> bool:
+        """Return whether the new values of these replaced fields count as tested."""
+        return self.tested or fields.issubset(self.tested_fields)
 
     @property
     def has_reached_all_tasks(self) -> bool:

@@ -148,10 +148,14 @@ def _joined_outcome(outcomes: Sequence[VersionOutcome]) -> VersionOutcome:
     worst = min(outcomes, key=lambda outcome: _OUTCOMES.index(outcome.state))
     alike = [outcome for outcome in outcomes if outcome.state == worst.state]
     replacing = [outcome for outcome in outcomes if outcome.fields and outcome.fields.replaced]
+    is_tested = all(outcome.tested for outcome in replacing or outcomes)
     return replace(
         worst,
         fields=changes_of_write(outcomes),
-        tested=all(outcome.tested for outcome in replacing or outcomes),
+        tested=is_tested,
+        tested_fields=()
+        if is_tested
+        else changes_of_write(o for o in replacing if o.tested).replaced,
         former_version=max(outcome.former_version or 0 for outcome in alike) or None,
         freed=tuple(value for outcome in alike for value in outcome.freed),
     )

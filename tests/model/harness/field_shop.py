@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from bridge.cli.wait.follow import closing_lines, result_as_json
+from bridge.cli.wait.follow import closing_lines, result_as_json, with_untested_values_held
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format, Rollout
 from bridge.model.versions.outcome import Version
 from bridge.operate.requests import Operator
@@ -106,8 +106,8 @@ class FieldShop(Bench):
     def status(self):
         return Status(self.desired, self.former, self.plan)
 
-    def wait(self, number=None, *, until_unused=True, fields=()):
-        """Return the JSON of `wait --assume-tested`, with its last lines as ``text``."""
+    def wait(self, number=None, *, until_unused=True, fields=(), assumes_tested=True):
+        """Return the JSON of `wait`, with its last lines as ``text``."""
         versions = self.vault.documents["app"]["versions"]
         current, wanted = (
             Version(n, versions[str(n)]["created_time"])
@@ -115,4 +115,6 @@ class FieldShop(Bench):
         )
         goal = WaitGoal("kv/app", wanted, current, until_unused, fields=fields)
         verdicts = {("default", name): v for name, v in self.status().verdicts(goal).items()}
+        if not assumes_tested:
+            verdicts = with_untested_values_held(goal, verdicts)
         return result_as_json(goal, verdicts) | {"text": "\n".join(closing_lines(goal, verdicts))}

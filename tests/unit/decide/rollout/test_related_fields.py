@@ -43,6 +43,17 @@ def test_a_tested_write_does_not_vouch_for_an_earlier_untested_one():
     assert "You can revoke" not in advice(shop)
 
 
+def test_an_untested_field_does_not_hold_the_tested_one_of_its_write():
+    shop = FieldShop((replace(ALL, prechecks=(PASSWORD,)),), mounts={"api": ("DB", "KEY")})
+    shop.patch(DB="db-two-2", KEY="key-two-2")
+    result = shop.wait(fields=("DB",), assumes_tested=False)
+    assert (result["exit_code"], result["tested"]) == (0, True)
+    for fields in ((), ("KEY",)):
+        result = shop.wait(fields=fields, assumes_tested=False)
+        assert result["exit_code"] == 3
+        assert "former value of KEY. The new one is untested" in result["text"]
+
+
 def test_a_failed_verification_that_an_expiry_overrules_is_no_test(monkeypatch):
     shop = FieldShop(mounts={"api": ("KEY",)})
     shop.desired = replace(shop.desired, verify=(Probe(services="api", http="http://api"),))
