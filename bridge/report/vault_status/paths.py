@@ -153,9 +153,11 @@ def _joined_outcome(outcomes: Sequence[VersionOutcome]) -> VersionOutcome:
         worst,
         fields=changes_of_write(outcomes),
         tested=is_tested,
-        tested_fields=()
-        if is_tested
-        else changes_of_write(o for o in replacing if o.tested).replaced,
+        tested_fields=() if is_tested else _tested_fields(replacing),
         former_version=max(outcome.former_version or 0 for outcome in alike) or None,
         freed=tuple(value for outcome in alike for value in outcome.freed),
     )
+
+
+def _tested_fields(outcomes: Iterable[VersionOutcome]) -> tuple[str, ...]:
+    return changes_of_write(outcome for outcome in outcomes if outcome.tested).replaced
