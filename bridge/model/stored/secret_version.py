@@ -5,7 +5,8 @@ quarantined, and which rollouts have started. No hash of the value is stored.
 """
 
 import json
-from collections.abc import Callable, Collection, Mapping
+from array import array
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
@@ -190,7 +191,7 @@ class SecretVersion:
     order: tuple[int, ...] = field(init=False, repr=False, compare=False)
     rotation: str = field(init=False, repr=False, compare=False)
     name: VersionName = field(init=False, repr=False, compare=False)
-    timer_starts: tuple[float, ...] = field(init=False, repr=False, compare=False)
+    timer_starts: Sequence[float] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         """Precompute what every cycle needs, since a version is cached until its labels change."""
@@ -214,7 +215,7 @@ class SecretVersion:
         if self.leased:
             texts += [self.leased.retiring, *self.leased.earlier_losses]
         dates = {self.created, *(parse_seconds(text) for text in texts if text)}
-        object.__setattr__(self, "timer_starts", tuple(dates))
+        object.__setattr__(self, "timer_starts", array("d", [*dates]))  # smaller than a tuple
 
     @property
     def files(self) -> dict[str, StoredFile]:
