@@ -290,8 +290,8 @@ def test_a_paused_dead_credential_does_not_keep_another_from_being_replaced():
     model.teardown()
 
 
-def test_a_version_stays_blamed_after_its_alias_is_relabelled():
-    """The next version has the same bad value, so the alias keeps its id."""
+def test_a_version_stays_blamed_when_the_next_repeats_its_value():
+    """The next version inherits the failure, so the alias does not pass to it."""
     model = Deploys()
     trace = Trace(model)
     model.begin(
@@ -311,10 +311,8 @@ def test_a_version_stays_blamed_after_its_alias_is_relabelled():
     model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=2)
     model.away(times=3)
     model.a_bad_value_comes_while_the_stack_is_removed(path="db", replicas=1)
-    assert (trace.latest.aliases["db"], trace.latest.marks("db_v2")) == (
-        "db_v3",
-        {QuarantineCause.FAILURE},
-    )
+    assert trace.latest.aliases["db"] == "db_v2"
+    assert trace.latest.marks("db_v2") == trace.latest.marks("db_v3") == {QuarantineCause.FAILURE}
     model.teardown()
 
 
@@ -627,7 +625,7 @@ def test_an_update_to_a_version_that_another_service_rejected_keeps_its_place():
     )
     model.a_whole_rotation(name="db", kind="late", how="")
     given_v1 = [update.service for update in trace.updates if "db_v1" in update.added]
-    assert given_v1 == ["a", "b", "b", "a"]  # `b` has the only place when both must roll back
+    assert given_v1 == ["a", "b", "a", "b"]  # each leaves an issued credential on its own failure
     model.teardown()
 
 
@@ -653,7 +651,7 @@ def test_a_rollback_waits_for_a_running_update_after_a_kill():
     model.time_passes(times=3)
     model.teardown()
     given_v1 = [update.service for update in trace.updates if "db_v1" in update.added]
-    assert given_v1 == ["a", "b", "b", "a"]  # `b` has the only place when both must roll back
+    assert given_v1 == ["a", "b", "a", "b"]  # each leaves an issued credential on its own failure
 
 
 def test_a_record_that_only_a_copy_has_is_not_inherited():
@@ -1472,7 +1470,8 @@ def test_a_service_at_0_does_not_return_to_a_failed_version_that_it_got_by_hand(
     model.rolled_back_by_hand("c")
     model.time_passes(2)
     assert trace.latest.specs["c"] == {"key_v2"}
-    model.a_whole_rotation("key", POISON)
+    model.swarm.rejected.add("another typo")
+    model.a_whole_rotation("key", "another typo")
     assert trace.latest.marks("key_v3") == {QuarantineCause.FAILURE}
     assert trace.given_to("c")[-1] == {"key_v3"}
 

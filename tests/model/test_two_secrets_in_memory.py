@@ -182,7 +182,8 @@ def test_a_version_gets_a_second_try_only_if_another_secret_may_cure_the_service
     pair.comes("db", POISON)
     pair.seconds_pass(11)  # the rollback has converged, and bakes
     pair.comes("key", "newer")
-    pair.comes("db", POISON)
+    pair.swarm.rejected.add("another typo")
+    pair.comes("db", "another typo")
     assert pair.rests()[1] == ["db_v2", "db_v3"]
     assert sum("db_v3" in repr(spec) for spec in sent) == tries
 

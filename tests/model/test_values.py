@@ -267,7 +267,8 @@ def test_a_version_that_cannot_be_read_is_named_and_holds_nothing_up(path):
     site.settle()
     assert site.wait()["exit_code"] == 0
     condition = site.condition("key")
-    tested = replace(condition, delivery=replace(condition.delivery, has_precheck=True))
+    delivery = replace(condition.delivery, has_precheck=True, files_with_successors=())
+    tested = replace(condition, delivery=delivery)
     for text in (site.wait()["text"], site.advice_of_status, revocation_advice(tested, "it")):
         assert f"could not read version 1 of kv/{path}" in text
     assert not site.condition("key").freed

@@ -43,7 +43,9 @@ class KvStack(Stack):
             ):
                 files = {file.id for file in version.files.values()} | version.unchanged
                 failed = self.failed_versions | self.version_ids(self.failed)
-                assert files & failed, f"{version.docker_name} is blamed"
+                assert (files | self.ids_with_value_of(version)) & failed, (
+                    f"{version.docker_name} is blamed"
+                )
 
     swarm_was_impaired = False
     failed_versions = frozenset()

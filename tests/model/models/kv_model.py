@@ -214,7 +214,7 @@ class Model(Claims, Withdrawals):
         return self._started
 
     def nothing_is_blamed_that_never_started(self) -> None:
-        """A version is blamed for a failure only if a process was started with it."""
+        """A version is blamed for a failure only if a process was started with its value."""
         for version in self.look().versions:
             for service_id, mark in version.quarantines.items():
                 if mark.by in (
@@ -222,12 +222,23 @@ class Model(Claims, Withdrawals):
                     QuarantineCause.SUSPECT,
                     QuarantineCause.SERVICE,
                 ):
-                    started = {s for s, secret in self.started() if secret == version.id}
+                    same = self.ids_with_value_of(version)
+                    started = {s for s, secret in self.started() if secret in same}
                     has_started = started & ({service_id} if service_id else started)
                     assert has_started or self.shares_a_verdict(version, service_id), (
                         version,
                         mark,
                     )
+
+    def ids_with_value_of(self, version: SecretVersion) -> set[str]:
+        """Return the ids of all Docker secrets that the ledger shows with a version's value."""
+        self.ledger.update()
+        files = self.ledger.files
+        own = files.get(version.id)
+        return {
+            version.id,
+            *(id_ for id_, file in files.items() if own and file.value == own.value),
+        }
 
     def shares_a_verdict(self, version: SecretVersion, service_id: str) -> bool:
         """Return whether a version is part of a unit in a service, and a task failed on a part."""
