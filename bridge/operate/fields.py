@@ -6,7 +6,7 @@ from itertools import zip_longest
 
 from bridge.decide.versions.field_writes import numbers_without_change
 from bridge.decide.versions.late_writes import unmirrored_vault_versions
-from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import KvDocument
@@ -43,20 +43,21 @@ def rollback_targets_of_fields(
 
 
 def rollback_targets_of_login(
-    target: SecretVersion, desired: Desired, swarm: SwarmView
+    target: SecretVersion, secret: DesiredSecret | None, swarm: SwarmView
 ) -> Iterator[SecretVersion]:
     """Yield the versions that a precheck last tried with a field's rollback target, if replaced."""
     own = swarm.versions_of(target.instance, target.secret)
     later = [version.identity.version for version in own if target.order < version.order]
-    whole = next((secret for secret in desired.secrets if secret.name == target.field_of), None)
-    for precheck in whole.prechecks if whole and later else ():
-        names = {docker_base_name_of_file(target.field_of, field) for field in precheck.fields}
-        for name in sorted(names - {target.secret}) if target.secret in names else ():
-            versions = swarm.versions_of(target.instance, name)
-            with suppress(RequestRefused):  # without that version, the command only warns
-                mate = _version_at(min(later) - 1, versions) if versions else None
-                if mate and mate != versions[0] and not mate.is_gone:
-                    yield mate
+    if not (secret and secret.field_of and later):
+        return
+    fields = {field for precheck in secret.prechecks for field in precheck.fields}
+    for field in sorted(fields - {target.field_name}):
+        name = docker_base_name_of_file(secret.field_of, field)
+        versions = swarm.versions_of(target.instance, name)
+        with suppress(RequestRefused):  # without that version, the command only warns
+            mate = _version_at(min(later) - 1, versions) if versions else None
+            if mate and mate != versions[0] and not mate.is_gone:
+                yield mate
 
 
 def _targets_at(

@@ -340,10 +340,10 @@ class Operator:
     ) -> str:
         """Write a rollback, and one for each other half of its pair; return the text to print."""
         requests = {target.secret: request}
-        targets = rollback_targets_of_pair(target, view, self._clock())
-        named = {*(v.secret for v in targets), *(self._batch.names if self._batch else ())}
-        mates = rollback_targets_of_login(target, self._desired, view)
-        targets += {v.secret: v for v in mates if v.secret not in named}.values()
+        in_batch = self._batch.names if self._batch else ()
+        mates = rollback_targets_of_login(target, self._secret_named(target.secret, view), view)
+        of_login = (mate for mate in mates if mate.secret not in in_batch)
+        targets = rollback_targets_of_pair(target, of_login, view, self._clock())
         for half in targets[1:]:
             requests[half.secret] = self._build_request(
                 RequestCommand.ROLLBACK,
@@ -360,7 +360,7 @@ class Operator:
             f"The same write changed {name}, which is not rolled back. If the two work only"
             f" together, run `vault-bridge rollback {name}` too."
             for name in secrets_written_with(target, view)
-            if name not in (*requests, *named)
+            if name not in (*requests, *in_batch)
         ]
         self.expected += [
             ExpectedVersion(secret=v.secret, version=v.identity.version, created=v.identity.created)

@@ -1,6 +1,6 @@
 """Gives an operator's `rollback` its target, or refuses it with the way out."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bridge.decide.versions.pairs import secrets_paired_with
@@ -75,22 +75,35 @@ def choose_rollback_target(
 
 
 def rollback_targets_of_pair(
-    target: SecretVersion, swarm: SwarmView, now: float
+    target: SecretVersion, of_login: Iterable[SecretVersion], swarm: SwarmView, now: float
 ) -> list[SecretVersion]:
     """Return a rollback's target, and then those of the other halves that must go along.
 
+    Args:
+        of_login: The versions of other fields that a precheck has tried with ``target``.
+
     Raises:
-        RequestRefused: A certificate has expired, or no version of another half fits.
+        RequestRefused: A certificate has expired, or another half is deleted or does not fit.
     """
-    targets = [target]
+    targets = [target, *(_unless_deleted(half, target) for half in of_login)]
     # A key that goes along may in turn take a second certificate with it.
     for chosen in targets:
         _require_valid_certificate(chosen, swarm, now)
         for name in sorted(secrets_paired_with(chosen, swarm) - {v.secret for v in targets}):
             versions = swarm.versions_of(chosen.instance, name)
             if half := _version_that_fits(chosen, versions):
-                targets.append(half)
+                targets.append(_unless_deleted(half, chosen))
     return targets
+
+
+def _unless_deleted(half: SecretVersion, chosen: SecretVersion) -> SecretVersion:
+    # Only an operator who has named a deleted version gets one (I15).
+    if half.deletion and not chosen.deletion:
+        raise RequestRefused(
+            f"{chosen.docker_name} needs {half.docker_name}, which is deleted in Vault",
+            hint=hint_to_force_rollback(half),
+        )
+    return half
 
 
 def _require_valid_certificate(version: SecretVersion, swarm: SwarmView, now: float) -> None:
@@ -121,12 +134,6 @@ def _version_that_fits(
         raise RequestRefused(
             f"no version of {newest.secret} in the swarm makes a pair with {chosen.docker_name}",
             hint="write a certificate and its key to Vault",
-        )
-    # Only an operator who has named a deleted version gets one (I15).
-    if fitting[0].deletion and not chosen.deletion:
-        raise RequestRefused(
-            f"{chosen.docker_name} needs {fitting[0].docker_name}, which is deleted in Vault",
-            hint=hint_to_force_rollback(fitting[0]),
         )
     return fitting[0]
 
