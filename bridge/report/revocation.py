@@ -26,7 +26,7 @@ def revocation_advice(condition: Condition, values: str) -> str:
     outcome = current_outcome(condition)
     if outcome is None or not outcome.is_finished:
         return f"The latest rotation is not confirmed, so do not revoke {values} yet."
-    if not (outcome.tested and are_all_successors_tested(condition)):
+    if not are_all_successors_tested(condition):
         return f"{UNTESTED}: test it before you revoke {values}."
     if outcome.fields and outcome.fields.unread:
         return f"You can revoke {values}, but {unread_versions_text(outcome.fields)}."

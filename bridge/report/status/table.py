@@ -8,7 +8,7 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from bridge.decide.status.advice import advice_for_unchecked_credential
-from bridge.decide.status.outcome.answer import current_outcome
+from bridge.decide.status.outcome.answer import are_all_successors_tested, current_outcome
 from bridge.model.advice.sentences import format_steps
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
@@ -91,7 +91,7 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
 
 def _tested_json(condition: Condition) -> bool | None:
     outcome = current_outcome(condition)
-    return outcome.tested if outcome and outcome.is_finished else None
+    return are_all_successors_tested(condition) if outcome and outcome.is_finished else None
 
 
 def _docker_name(name: VersionName | None) -> str | None:

@@ -55,7 +55,7 @@ def _is_tested(condition: Condition) -> bool:
 def are_all_successors_tested(condition: Condition) -> bool:
     """Return whether each unused value has a tested successor, also from an earlier write."""
     by_field = condition.delivery.files_with_successors
-    return not by_field or _have_services_tested(condition, by_field)
+    return _is_tested(condition) and (not by_field or _have_services_tested(condition, by_field))
 
 
 def _have_services_tested(condition: Condition, files_by_field: Iterable[frozenset[str]]) -> bool:

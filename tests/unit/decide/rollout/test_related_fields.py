@@ -8,8 +8,11 @@ import pytest
 from bridge.apply import prechecks
 from bridge.decide.rollout.assessing import status
 from bridge.model.configuration.probe import Engine, Precheck, Probe
+from bridge.operate.refusal import RequestRefused
 from bridge.report.revocation import revocation_lines
+from bridge.report.status.table import status_json
 from tests.model.harness.field_shop import ALL, FIRST, FieldShop, listing
+from tests.support.fakes import POISON
 from tests.support.fakes.application import Application
 
 PASSWORD = Precheck(engine=Engine.REDIS, host="db", port=6379, user_field="", password_field="DB")
@@ -36,11 +39,13 @@ def test_a_tested_write_does_not_vouch_for_an_earlier_untested_one():
     shop = FieldShop((secret,), {"DB": "db-one-1", "KEY": "key-one-1"}, {"api": ("DB", "KEY")})
     shop.patch(DB="db-two-2")
     assert "You can revoke" in advice(shop)
+    assert status_json(shop.plan.conditions)["secrets"][0]["tested"] is True
 
     shop.patch(KEY="key-wrong")
     shop.patch(DB="db-three-3")
     assert "untested" in advice(shop)
     assert "You can revoke" not in advice(shop)
+    assert status_json(shop.plan.conditions)["secrets"][0]["tested"] is False
 
 
 def test_an_untested_field_does_not_hold_the_tested_one_of_its_write():
@@ -120,3 +125,25 @@ def test_a_rollback_of_a_password_takes_its_user_along_and_nothing_else():
     assert "shop_USER makes a pair" in shop.operator.rollback("shop_DB", None, "")
     shop.settle()
     assert shop.files("api") == {"USER": "user-1", "DB": "db-one-1", "KEY": "key-two-2"}
+
+
+def test_a_rollback_of_a_user_does_not_bring_a_deleted_password_back():
+    shop = FieldShop((replace(ALL, prechecks=(LOGIN,)),), mounts={"api": ("USER", "DB")})
+    deleted = shop.patch(DB="db-two-2")
+    shop.patch(USER="user-2", DB="db-three-3")
+    shop.vault.delete("app", deleted)
+    shop.settle()
+    with pytest.raises(RequestRefused, match="shop_DB_v2, which is deleted in Vault"):
+        shop.operator.rollback("shop_USER", None, "")
+    shop.settle()
+    assert shop.files("api") == {"USER": "user-2", "DB": "db-three-3"}
+
+
+def test_a_success_says_of_which_write_nothing_may_be_revoked():
+    shop = FieldShop()
+    shop.patch(MAIL=POISON)
+    shop.patch(KEY="key-two-2")
+    result = shop.wait()
+    assert result["exit_code"] == 0
+    assert "An earlier write to shop_MAIL is not confirmed: revoke nothing" in result["text"]
+    assert "Do not revoke the former value" not in result["text"]
