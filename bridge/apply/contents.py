@@ -60,7 +60,7 @@ def has_content(swarm: WritableSwarm, files: Mapping[str, StoredFile], data: Fil
 def is_content_of(swarm: WritableSwarm, version: SecretVersion | None, data: FileContents) -> bool:
     """Return whether a version is known to hold exactly ``data``."""
     with suppress(SwarmRefused, NotFound):  # it may be gone by now
-        return bool(version and data) and has_content(swarm, version.files if version else {}, data)
+        return version is not None and bool(data) and has_content(swarm, version.files, data)
     return False
 
 

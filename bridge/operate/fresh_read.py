@@ -190,7 +190,7 @@ def mark_if_writes_repeat_current_value(
     except ContentRefused, VaultRefused:
         return fresh  # a write that does not fit, or was deleted, is the mistake
     except VaultError, SwarmError:
-        return VaultReadAnswer(error="its latest write could not be compared", began=fresh.began)
+        return _not_compared(fresh)
     return replace(fresh, is_unchanged=is_unchanged)
 
 
@@ -226,9 +226,12 @@ def _with_repeated_fields(
         except VaultRefused:
             continue
         except VaultError, SwarmError:
-            error = "its latest write could not be compared"
-            return VaultReadAnswer(error=error, began=fresh.began)
+            return _not_compared(fresh)
     return replace(fresh, documents=documents)
+
+
+def _not_compared(fresh: VaultReadAnswer) -> VaultReadAnswer:
+    return VaultReadAnswer(error="its latest write could not be compared", began=fresh.began)
 
 
 def _write_has_same_bytes_as_version(

@@ -205,7 +205,7 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
         yield warning
     if wait_exit_code(verdicts) == Exit.DONE:
         yield _success_line(goal, verdicts, waited)
-        # That sentence would be about an earlier write, of which the last line has warned by name.
+        # That step is about another write, and would contradict the line above.
         yield from _advice_lines(verdicts, already_said=KEEP_FORMER_VALUE)
     else:
         outcome = "failed" if wait_exit_code(verdicts) == Exit.ROLL_FAILED else "is not confirmed"

@@ -136,7 +136,7 @@ class FieldReader:
 
     def _compare(self, readable: Sequence[Identity], newest: Sequence[SecretVersion]) -> PathFields:
         present = self._digests_of(readable[0]) or {}
-        self._read_earlier(w for w in readable if w in {version.identity for version in newest})
+        self._read_earlier(filter({version.identity for version in newest}.__contains__, readable))
         repeated = frozenset(
             version.id
             for version in newest
