@@ -18,7 +18,7 @@ lazy from bridge.evidence.reader import RecordFilter
     default="",
     metavar="NAME",
     shell_complete=complete_configured_names,
-    help="Show the records of one secret.",
+    help="Show the records of one secret, and of its fields if it has `files: all`.",
 )
 @click.option("--service", default="", metavar="NAME", help="Show the records of one service.")
 @click.option(

@@ -3,7 +3,7 @@
 import os
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -25,6 +25,7 @@ from bridge.evidence.chain import (
     UnverifiableSignature,
     verify,
 )
+from bridge.evidence.configured import configured_secrets
 from bridge.evidence.log_files import open_log
 from bridge.evidence.reader import (
     RecordFilter,
@@ -34,9 +35,10 @@ from bridge.evidence.reader import (
     services_in,
 )
 from bridge.evidence.report import TABLE_COLUMNS, AuditReport, csv_of, page_of, row_of
-from bridge.model.configuration.desired import Tree
+from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.settings import TransitKey
 from bridge.model.stored.audit_head import AUDIT, AuditHead
+from bridge.model.swarm.view import group_by_key
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.text.suggestions import closest_name
 from bridge.model.versions.names import state_config_name
@@ -77,13 +79,20 @@ def audit_report(
     verdict = _mask_secrets_in_messages(verdict).for_period(
         record_filter.since, record_filter.until
     )
-    _require_known_secret_and_service_names(record_filter, verdict.records, configuration)
+    secrets = configured_secrets(configuration.desired, verdict.records) if configuration else {}
+    fields = group_by_key((s.field_of, s.name) for s in secrets.values() if s.field_of)
+    record_filter = replace(record_filter, fields=fields.get(record_filter.secret, ()))
+    _require_known_secret_and_service_names(record_filter, verdict.records, secrets.values())
     if not verdict.records:
         scope = f" of the instance {configuration.desired.instance}" if configuration else ""
         notes.append(f"there is no record{scope}: with `audit` set, each act gets one")
-    limits = _max_age_by_secret(configuration, record_filter, verdict.records)
     return AuditReport(
-        verdict=verdict, wanted=record_filter, limits=limits, made=time.time(), checked=notes
+        verdict=verdict,
+        wanted=record_filter,
+        limits=_max_age_by_secret(secrets, record_filter, verdict.records),
+        made=time.time(),
+        checked=notes,
+        fields=fields,
     )
 
 
@@ -264,16 +273,15 @@ def _lines_of_instance(
 
 
 def _require_known_secret_and_service_names(
-    record_filter: RecordFilter, records: Sequence[Record], configuration: Configuration | None
+    record_filter: RecordFilter, records: Sequence[Record], configured: Collection[DesiredSecret]
 ) -> None:
     """Raise ``NoEvidence`` if a name is neither in the records nor in the configuration.
 
     A misspelt name must not look like a secret that nobody has rotated.
     """
-    configured = configuration.desired.secrets if configuration else ()
     secrets = {str(record["secret"]) for record in records if "secret" in record}
     services = {service for record in records for service in services_in(record)}
-    secrets |= {secret.name for secret in configured}
+    secrets |= {secret.field_of or secret.name for secret in configured}
     services |= {mapping.service for secret in configured for mapping in secret.services}
     for kind, name, known_names in (
         ("secret", record_filter.secret, secrets),
@@ -290,44 +298,16 @@ def _require_known_secret_and_service_names(
 
 
 def _max_age_by_secret(
-    configuration: Configuration | None, record_filter: RecordFilter, records: Sequence[Record]
+    secrets: Mapping[str, DesiredSecret], record_filter: RecordFilter, records: Sequence[Record]
 ) -> Mapping[str, float | None]:
     """Return ``max_age`` of each requested secret; with a service filter, of those with records."""
-    if configuration is None:
-        return {}
-    limits = _max_ages_of_tree_secrets(configuration.desired.trees, records)
-    limits |= {secret.name: secret.max_age for secret in configuration.desired.secrets}
+    limits = {name: s.max_age for name, s in secrets.items() if record_filter.has_secret(name)}
     if record_filter.service:
         with_records = {
             str(record.get("secret")) for record in records if record_filter.matches(record)
         }
         return {name: limit for name, limit in limits.items() if name in with_records}
-    return {n: limit for n, limit in limits.items() if record_filter.secret in ("", n)}
-
-
-def _max_ages_of_tree_secrets(
-    trees: Sequence[Tree], records: Sequence[Record]
-) -> dict[str, float | None]:
-    """Return ``max_age`` of the secrets of trees, matched by the source paths in the records."""
-    limits: dict[str, float | None] = {}
-    for record in records:
-        requested_by = record.get("asked_by")
-        source = str(requested_by.get("source", "")) if isinstance(requested_by, Mapping) else ""
-        name = str(record.get("secret", ""))
-        if source and name not in limits:
-            owner = next((tree for tree in trees if _tree_has_secret(tree, name, source)), None)
-            limits |= {name: owner.max_age} if owner else {}
     return limits
-
-
-def _tree_has_secret(tree: Tree, name: str, source: str) -> bool:
-    """Return whether a tree maps ``source``, as records spell it, to the secret ``name``."""
-    # Records spell a path like its folder, with the rest of the path before the namespace.
-    folder = f"{tree.folder.mount}/{tree.folder.vault_path}"
-    namespace = str(tree.folder).removeprefix(folder)
-    path = source.removeprefix(folder).removesuffix(namespace)
-    is_in_folder = str(tree.folder.below(path)) == source
-    return is_in_folder and tree.includes(path) and tree.name_of(path) == name
 
 
 @contextmanager

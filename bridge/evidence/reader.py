@@ -129,16 +129,22 @@ class RecordFilter:
 
     Attributes:
         since, until: Seconds since the epoch.
+        fields: The secrets of the fields of ``secret``, if that has ``files: all``.
     """
 
     secret: str = ""
     service: str = ""
     since: float | None = None
     until: float | None = None
+    fields: tuple[str, ...] = ()
+
+    def has_secret(self, name: object) -> bool:
+        """Return whether it selects a secret."""
+        return not self.secret or name in (self.secret, *self.fields)
 
     def matches(self, record: Record) -> bool:
         """Return whether to show a record."""
-        if self.secret and record.get("secret") != self.secret:
+        if not self.has_secret(record.get("secret")):
             return False
         if self.service and self.service not in services_in(record):
             return False

@@ -110,6 +110,7 @@ class AuditReport:
             names those without a rotation.
         made: When the page is made, seconds since the epoch.
         checked: Sentences that say which checks were made and which were not.
+        fields: For each secret with ``files: all``, the secrets of its fields that have records.
     """
 
     verdict: ChainVerdict
@@ -117,6 +118,12 @@ class AuditReport:
     limits: Mapping[str, float | None]
     made: float
     checked: Sequence[str]
+    fields: Mapping[str, Sequence[str]] = frozendict()
+
+    @property
+    def configured(self) -> set[str]:
+        """The selected secrets of the configuration, with its fields in place of a path."""
+        return self.limits.keys() - self.fields.keys()
 
     @property
     def end(self) -> float:
@@ -214,7 +221,7 @@ def _summary_section(
     versions = [
         rotation for secret_rotations in by_secret.values() for rotation in secret_rotations
     ]
-    secrets = by_secret.keys() | report.limits.keys()
+    secrets = by_secret.keys() | report.configured
     yield _heading("Summary")
     yield f"- Evidence: {_integrity_text(report)}."
     if report.unrecorded_period:
@@ -318,7 +325,9 @@ def _content_ages_to_check_against_max_age(
         became_good_in_period = rotation.good and rotation.good >= (report.wanted.since or 0)
         if rotation.replaced_versions and became_good_in_period:
             yield history.age_of_replaced_content(number)
-    if history.unused is None and history.forgotten is None:
+    if history.secret in report.fields:
+        yield None  # records from before each field was a secret: which of them is still in use?
+    elif history.unused is None and history.forgotten is None:
         created = history.rotation_with_oldest_content_in_use.content_created_at
         yield None if created is None else report.end - created
         if not history.in_use and not history.rotation_with_oldest_content_in_use.adopted:
@@ -353,7 +362,7 @@ def _secret_sections(
     for history in histories:
         yield from _secret_section(history, in_period, report)
     # These are named too, since missing records prove nothing.
-    silent = sorted(report.limits.keys() - {history.secret for history in histories})
+    silent = sorted(report.configured - {history.secret for history in histories})
     policies = (f"{markdown(name)}. {_max_age_policy_text(name, report.limits)}" for name in silent)
     yield from _titled_list_lines("## Secrets without a rotation in these records", policies)
     for history in all_histories:
@@ -387,7 +396,7 @@ def _secret_section(
     rotations = _rotations_in_period(history, in_period, report)
     yield (
         f"{policy} "
-        f"{_rotation_count_text(rotations)}.{_age_at_period_end_text(history, limit, report.end)}"
+        f"{_rotation_count_text(rotations)}.{_age_at_period_end_text(history, limit, report)}"
     )
     rows = [(number, rotation) for number, rotation in shown if rotation.start is not None]
     for _, rotation in shown:
@@ -461,11 +470,16 @@ def _rotation_count_text(rotations: Sequence[RecordedRotation]) -> str:
     return text
 
 
-def _age_at_period_end_text(history: SecretHistory, limit: float | None, end: float) -> str:
+def _age_at_period_end_text(
+    history: SecretHistory, limit: float | None, report: AuditReport
+) -> str:
     """Return how old the version in use is at the end of the period, compared with ``max_age``.
 
     A secret that is not in use any more does not get older.
     """
+    end = report.end
+    if history.secret in report.fields:
+        return " Later records are those of its fields; a field without any has not been replaced."
     if history.unused is not None:
         return f" Not in use since {_timestamp_or_dash(history.unused)}: no service has it."
     if history.forgotten is not None:

@@ -117,6 +117,50 @@ def test_secrets_of_a_tree_have_the_limit_of_the_tree(tmp_path: Path) -> None:
     assert "Policy: `max_age` 30d." in page
 
 
+_ALL_FILES = {
+    "entry": "secrets: {app: {kv: {mount: secret, path: shop/app}, files: all}}",
+    "tree": "trees: [{name: '{path}', kv: {mount: secret, prefix: shop/}, files: all}]",
+}
+
+
+def _evidence_of_fields(folder, form, *more):
+    """Return the options for a log in which `app` got its fields ten days after its first write."""
+    config, file = folder / "bridge.yaml", folder / "audit.jsonl"
+    config.write_text(
+        "vault: {address: 'http://127.0.0.1:1', auth: {method: token, token_file: t}}\n"
+        f"max_age: 30d\n{_ALL_FILES[form]}\n"
+    )
+    by = {"kind": "vault", "version": 1, "source": "secret/shop/app"}
+    records, _ = chained(
+        [
+            record(act, 1, day, secret=name, asked_by=by, instance="default", service="api")
+            | {"rotation": f"{name}@1-aaaa"}
+            for name, day in (*more, ("app_KEY", 10), ("app_USER", 10))
+            for act in ("mirrored", "rolling", "converged", "good")
+        ]
+    )
+    file.write_text("".join(json.dumps(each) + "\n" for each in records))
+    return "--offline", "-c", str(config), str(file), "--until", "2026-12-31"
+
+
+@pytest.mark.parametrize("form", _ALL_FILES)
+def test_the_fields_of_a_path_have_its_limit_and_answer_to_its_name(tmp_path, form):
+    options = _evidence_of_fields(tmp_path, form)
+    page = _run(*options, "--report").stdout.replace("\\_", "_")
+    assert "- Secrets: 2." in page
+    assert "- Older than `max_age` in the period: app_KEY." in page
+    assert "Policy: not known" not in page
+    selected = json.loads(_run(*options, "--json", "--secret", "app").stdout)["records"]
+    assert {each["secret"] for each in selected} == {"app_KEY", "app_USER"}
+
+
+def test_records_of_a_whole_path_do_not_go_on_ageing_beside_those_of_its_fields(tmp_path):
+    options = _evidence_of_fields(tmp_path, "entry", ("app", 0))
+    page = _run(*options, "--report").stdout.replace("\\_", "_")
+    assert "- Older than `max_age` in the period: app_KEY." in page
+    assert "with an unknown age: app, app_USER." in page
+
+
 def test_piped_output_is_not_truncated(file: Path) -> None:
     lines = _run(str(file)).stdout.splitlines()
     times = [json.loads(line)["at"] for line in file.read_text().splitlines()]
