@@ -120,10 +120,19 @@ def _how_to_end_sessions(user: UnconfirmedUser) -> str:
     )
 
 
+def _steps_to_end_pause(condition: Condition) -> Steps:
+    if condition.pause in (None, condition.name):
+        return USUAL_STEPS[Reason.PAUSED]
+    if not condition.pause:
+        return (RESUME_ALL,)
+    of_path = Command("resume", secrets=(condition.pause,))  # that of one field is refused
+    return (Step("resume all fields of its path", of_path, when="their pause may end"),)
+
+
 def _helpful_advice_for_cause(condition: Condition, cause: Reason, service: str) -> Steps:
     if cause == Reason.PAUSED:
         # Skip ``futile_commands``: it lists `resume` only as a way to undo a rollback.
-        return (RESUME_ALL,) if condition.pause == "" else USUAL_STEPS[cause]
+        return _steps_to_end_pause(condition)
     own = [
         case.steps
         for case in condition.own_steps

@@ -1,5 +1,6 @@
 """Fields of one path of which a test, a failure or a rollback concerns only some."""
 
+import re
 from concurrent.futures import Future
 from dataclasses import replace
 
@@ -147,3 +148,13 @@ def test_a_success_says_of_which_write_nothing_may_be_revoked():
     assert result["exit_code"] == 0
     assert "An earlier write to shop_MAIL is not confirmed: revoke nothing" in result["text"]
     assert "Do not revoke the former value" not in result["text"]
+
+
+def test_the_advice_during_a_pause_of_the_path_ends_it():
+    shop = FieldShop()
+    shop.operator.pause("shop", "")
+    shop.patch(USER="user-2", DB="db-two-2")
+    (name,) = set(re.findall(r"`vault-bridge resume (\w+)`", shop.wait()["text"]))
+    shop.operator.resume(name, "")
+    shop.settle()
+    assert shop.wait()["exit_code"] == 0
