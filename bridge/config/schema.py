@@ -473,7 +473,9 @@ class Notify(Model):
     everything that happened in between.
     """
     secrets: list[Text] = []
-    """Patterns of the secrets to report on, such as `shop_*`. Default: all."""
+    """Patterns of the secrets to report on, such as `shop_*`. A secret with `files: all` stands
+    for its fields. Default: all.
+    """
     schemes: list[Scheme] = []
     """Allowed URL schemes, such as `slack`. Default: those of common network services, but none
     that acts on the local machine.

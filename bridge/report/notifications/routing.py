@@ -100,7 +100,7 @@ def messages_of(
     elif not facts.leads:
         return _outage_recovery_messages(receiver, state, facts), INITIAL_RECEIVER_STATE
 
-    _note_current_problems(receiver, state, problems, facts.at)
+    _note_current_problems(receiver, state, problems, facts)
     lost = {name for name, condition in facts.conditions.items() if condition.has_lost_credential}
     if state.began is None:
         # This process has just become the leader, and the previous one may have reported these. A
@@ -150,11 +150,15 @@ def _copy_for_cycle(state: ReceiverState, facts: CycleFacts) -> ReceiverState:
 
 
 def _note_current_problems(
-    receiver: Receiver, state: ReceiverState, problems: Mapping[Problem, str], at: float
+    receiver: Receiver, state: ReceiverState, problems: Mapping[Problem, str], facts: CycleFacts
 ) -> None:
-    current = {p: text for p, text in problems.items() if receiver.concerns(p.subject.secret)}
+    current = {
+        problem: text
+        for problem, text in problems.items()
+        if problem in state.descriptions or _concerns(receiver, problem.subject.secret, facts)
+    }
     state.descriptions = current
-    state.since = {problem: state.since.get(problem, at) for problem in current}
+    state.since = {problem: state.since.get(problem, facts.at) for problem in current}
     resolved = {p for p in state.inherited - current.keys() if _is_notified_at_once(receiver, p)}
     presumed = (state.presumed & state.notified) | (resolved - state.notified)
     # A problem that was only presumed reported has returned, so it may still need a message.
@@ -162,6 +166,13 @@ def _note_current_problems(
     state.inherited = state.inherited.intersection(current) | recurring
     state.notified = (state.notified | resolved) - recurring
     state.presumed = presumed - recurring
+
+
+def _concerns(receiver: Receiver, secret: str, facts: CycleFacts) -> bool:
+    """A field of ``files: all`` also goes by the name of its path, which a failed cycle lacks."""
+    condition = facts.conditions.get(secret)
+    path = condition.delivery.field_of if condition else ""
+    return receiver.concerns(secret) or receiver.concerns(path or secret)
 
 
 def _is_notified_at_once(receiver: Receiver, problem: Problem) -> bool:
@@ -280,11 +291,12 @@ def _notify_one_off_events(
     receiver: Receiver, state: ReceiverState, facts: CycleFacts
 ) -> Iterator[Message]:
     # Only the latest event of each kind and secret is kept, so that unsent ones cannot pile up.
-    latest = {
-        (each.event, each.secret): each
-        for each in (*state.pending_events, *facts.one_off_events)
-        if each.event in receiver.events and receiver.concerns(each.secret)
-    }
+    new = (
+        each
+        for each in facts.one_off_events
+        if each.event in receiver.events and _concerns(receiver, each.secret, facts)
+    )
+    latest = {(each.event, each.secret): each for each in (*state.pending_events, *new)}
     state.pending_events = ()
     groups = group_by_key(((h.event, h.cause), h) for h in latest.values())
     for (event, cause), group in groups.items():

@@ -8,8 +8,12 @@ import pytest
 
 from bridge.apply import prechecks
 from bridge.decide.rollout.assessing import status
+from bridge.model.configuration.notification import Receiver
 from bridge.model.configuration.probe import Engine, Precheck, Probe
+from bridge.model.cycle.plan import CycleReport
 from bridge.operate.refusal import RequestRefused
+from bridge.report.notifications.problems import cycle_facts
+from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, messages_of
 from bridge.report.revocation import revocation_lines
 from bridge.report.status.table import status_json
 from tests.model.harness.field_shop import ALL, FIRST, FieldShop, listing
@@ -158,3 +162,22 @@ def test_the_advice_during_a_pause_of_the_path_ends_it():
     shop.operator.resume(name, "")
     shop.settle()
     assert shop.wait()["exit_code"] == 0
+
+
+@pytest.mark.parametrize(
+    ("pattern", "is_told"), [("shop", True), ("shop_MAIL", True), ("sho", False)]
+)
+def test_a_receiver_for_a_path_hears_of_the_failure_of_its_field(pattern, is_told):
+    shop, receiver = FieldShop(), Receiver(url_file="url", secrets=(pattern,))
+
+    def notify(state, **report):
+        facts = cycle_facts(CycleReport(at=shop.clock(), took=0.0, **report), "default")
+        return messages_of(receiver, state, facts)
+
+    _, state = notify(INITIAL_RECEIVER_STATE, world=shop.former, plan=shop.plan)
+    shop.patch(MAIL=POISON)
+    messages, state = notify(state, world=shop.former, plan=shop.plan)
+    assert any("Roll failed: shop_MAIL" in message.title for message in messages) == is_told
+
+    _, state = notify(state, error="the swarm does not answer")
+    assert any(problem.subject.secret for problem in state.descriptions) == is_told
