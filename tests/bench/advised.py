@@ -12,6 +12,7 @@ control is release 0.11.0, which has no precheck for KV. All that takes 30 minut
 import argparse
 import json
 import os
+import re
 import subprocess
 import sys
 import threading
@@ -66,9 +67,8 @@ WITHOUT_PRECHECK = "4893797f"
 
 class _Provider(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
-        self.send_response(
-            HTTPStatus.UNAUTHORIZED if TYPO in self.headers["Key"] else HTTPStatus.OK
-        )
+        is_right = re.fullmatch(r"canary-[\da-f-]{36}", self.headers["Key"])
+        self.send_response(HTTPStatus.OK if is_right else HTTPStatus.UNAUTHORIZED)
         self.end_headers()
 
     def log_message(self, *_: object) -> None:
@@ -76,8 +76,8 @@ class _Provider(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def _precheck() -> Iterator[Json]:
-    """Yield the ``precheck`` of an API that refuses the typo."""
+def api_precheck() -> Iterator[Json]:
+    """Yield the ``precheck`` of an API that accepts only the values of ``Lab.rotate``."""
     with HTTPServer(("127.0.0.1", 0), _Provider) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield {
@@ -264,7 +264,7 @@ def main() -> None:
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,
         closing(VaultServer(directory.path / "vault")) as vault,
         checkout(WITHOUT_PRECHECK) as release,
-        _precheck() as precheck,
+        api_precheck() as precheck,
     ):
         vault.start()
         with _lab(directory.path / "many", swarm, vault) as (lab, proxy):

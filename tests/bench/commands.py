@@ -1,9 +1,9 @@
 """Measures the processor time of what users call, with few secrets and with many.
 
 Each service has ten secrets of its own, and one that all share. Eight of the ten have a path with
-three fields, and take one field, all as JSON or all as files, in turn. The other two are a
-certificate and its key. Only the first service has a task. The first `sync` mirrors all secrets and
-gives them to the services; the other calls follow it.
+three fields, and take one field, all as JSON or all as files, in turn; each has a precheck. The
+other two are a certificate and its key. Only the first service has a task. The first `sync` mirrors
+all secrets and gives them to the services; the other calls follow it.
 """
 
 import os
@@ -15,9 +15,10 @@ from contextlib import closing
 from urllib.request import urlopen
 
 from bridge.errors import Exit
+from tests.bench.advised import api_precheck
 from tests.bench.figures import Figure, print_table
 from tests.bench.subject import Subject, cpu_seconds, sizes_and_subject, vault_as_init_writes
-from tests.support.lab import BridgeProcess, Lab
+from tests.support.lab import BridgeProcess, Json, Lab
 from tests.support.pem import ISSUER, make_pair
 from tests.support.processes import RunDirectory, eventually, free_port
 from tests.support.swarm import PrivateSwarm
@@ -28,7 +29,7 @@ _FORMS = ({}, {"format": "json"}, {"files": "all"})
 _TIMEOUT = 1800
 
 
-def _set_up(lab: Lab, size: int, port: int) -> None:
+def _set_up(lab: Lab, size: int, port: int, precheck: Json) -> None:
     lab.rotate("ca")
     services = [f"web{number}" for number in range(size // 10)]
     lab.secret("ca", {service: {} for service in services}, alias=True)
@@ -37,7 +38,7 @@ def _set_up(lab: Lab, size: int, port: int) -> None:
             name = f"{service}s{number}"
             lab.rotate(f"{name}/db", user=name, host="db")
             form = _FORMS[number % len(_FORMS)]
-            lab.secret(name, {service: {}}, kv={"path": f"{name}/db"}, **form)
+            lab.secret(name, {service: {}}, kv={"path": f"{name}/db"}, precheck=precheck, **form)
         pair = make_pair(service, ISSUER)
         lab.vault.write(lab.mount, f"{service}/tls", cert=pair.cert, key=pair.key)
         for half in ("cert", "key"):
@@ -94,10 +95,11 @@ def measure(size: int, subject: Subject) -> dict[str, float]:
         closing(RunDirectory()) as directory,
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,
         closing(VaultServer(directory.path / "vault")) as vault,
+        api_precheck() as precheck,
     ):
         vault.start()
         lab, port = Lab(directory.path, swarm, vault), free_port()  # its servers go as a whole
-        _set_up(lab, size, port)
+        _set_up(lab, size, port, precheck)
         sync = "sync", f"--timeout={_TIMEOUT}s"
         seconds = {"sync, the first": _command(lab, subject, f"first-sync-{size}", *sync)}
         with subject.running(lab) as bridge:
