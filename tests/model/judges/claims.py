@@ -21,6 +21,7 @@ from tests.model.judges.ledger import Value, Write
 from tests.model.judges.promises import ids
 from tests.model.models.machine import BAD, Machine
 from tests.support.fakes import Json
+from tests.support.fakes.cluster import kind_of_value
 from tests.support.fakes.store import replicas_of
 
 DELAY = 10.0
@@ -208,7 +209,7 @@ class Claims(Machine):
         newest = max(successors, key=lambda successor: successor.created, default=write)
         for value in (newest.values - write.values) & self._crashed_on():
             # A crash that has another cause is no reason to return to this version.
-            if value.text in BAD or value.text in self.swarm.rejected:
+            if kind_of_value(value.text) in BAD or value.text in self.swarm.rejected:
                 yield f"tasks crash on {value}"
 
     def _crashed_on(self) -> set[Value]:

@@ -15,6 +15,7 @@ from tests.model.judges.claims import Claims
 from tests.model.judges.promises import QUIET_MINUTE, held_by, ids
 from tests.model.judges.withdrawals import Withdrawals
 from tests.model.models.machine import BAD, CANARY, NAMES
+from tests.support.fakes.cluster import kind_of_value
 from tests.support.fakes.store import is_job, replicas_of
 
 
@@ -354,7 +355,7 @@ class Model(Claims, Withdrawals):
     def crashes(self, service: str) -> bool:
         """Return whether a service's spec has a value on which tasks fail."""
         spec = self.swarm.service(self.ids[service])["Spec"]
-        return any(self.swarm.value(i) in BAD for i in ids(spec))
+        return any(kind_of_value(self.swarm.value(i)) in BAD for i in ids(spec))
 
     def current_value(self, path: str) -> str:
         """Return the latest value of a path; empty if it is bad or cannot be read."""
@@ -363,7 +364,7 @@ class Model(Claims, Withdrawals):
         except VaultRefused:
             return ""
         value: str = read["data"]["password"]
-        return "" if value in BAD else value
+        return "" if kind_of_value(value) in BAD else value
 
 
 def _is_untried(view: SwarmView, secret: str) -> bool:

@@ -185,7 +185,10 @@ class Machine(Promises):
     @step(path=["db", "key"], kind=["good"] * 3 + [POISON, LATE])
     def rotate(self, path: str, kind: str) -> None:
         self.values += 1
+        # Bytes that have failed are not tried again, so only some bad values repeat the last one.
         password = f"{CANARY}-{self.values}." if kind == "good" else kind
+        if kind in BAD:
+            password += f"~{self.values // 2}"
         self.ledger.write(path, {"password": password})
 
     @step(path=["db", "key"], kind=["good", POISON, LATE, FIRST])

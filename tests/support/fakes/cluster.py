@@ -311,7 +311,8 @@ class Cluster:
         return str(service["Spec"]["Name"]) if service else ""
 
     def _contents(self, task: Json) -> set[str]:
-        return {self._store.data[ref["SecretID"]].decode() for ref in secrets_of(task["Spec"])}
+        texts = {self._store.data[ref["SecretID"]].decode() for ref in secrets_of(task["Spec"])}
+        return texts.union(map(kind_of_value, texts))
 
     def _fails(self, task: Json, age: float | None = None) -> bool:
         if age is None:
@@ -397,6 +398,11 @@ class Cluster:
         replaced = [task for task in ended if task["DesiredState"] == "shutdown"]
         replaced.sort(key=lambda task: task["Status"]["Timestamp"])
         return removed + replaced[: max(0, excess)]
+
+
+def kind_of_value(text: str) -> str:
+    """Return a value without the suffix by which two typos of one kind differ, as in `late~2`."""
+    return text.partition("~")[0]
 
 
 def has_finished(task: Json) -> bool:
