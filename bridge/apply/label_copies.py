@@ -72,8 +72,9 @@ class SwarmWithLabelCopies(SwarmWrapper):
         if view.has_unparsed_objects:
             return []  # a Docker secret that is not understood may be a keeper, or a version
         # A new tree has thousands of writes due, of which a cycle makes only the first.
-        in_use = (name for name, holders in self._copy_holders.items() if holders.in_specs)
-        unused = (name for name, holders in self._copy_holders.items() if not holders.in_specs)
+        due = [name for name, notes in self._due.items() if notes]
+        in_use = (name for name in due if self._copy_holders[name].in_specs)
+        unused = (name for name in due if not self._copy_holders[name].in_specs)
         return [
             *(note for name in in_use for note in self._due[name]),
             *self._state_config_updates(),

@@ -18,7 +18,7 @@ from bridge.model.swarm.view import SwarmView
 def generations_to_precheck(desired: Desired, swarm: SwarmView) -> Iterator[SecretVersion]:
     """Yield the valid credentials in use whose secret asks for a test login (``precheck``)."""
     for secret in desired.secrets:
-        if secret.login_precheck is None:
+        if not (secret.prechecks and secret.login_precheck):  # each idle cycle asks
             continue
         for version in swarm.versions_of(desired.instance, secret.name):
             is_valid = version.leased is not None and not version.leased.is_retiring_or_invalid
