@@ -9,6 +9,7 @@ The rule applies to any set of files that reach a task together: a service's, or
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from math import inf
 
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command, Shell, Step, Steps, Write
@@ -65,16 +66,20 @@ def _keys_after(files: Files, changes: Changes) -> dict[_File, FileKeys]:
     return keys
 
 
-def files_of_fitting_pairs(version: SecretVersion, service: Service, swarm: SwarmView) -> set[str]:
+def files_of_fitting_pairs(
+    version: SecretVersion, service: Service, swarm: SwarmView, now: float
+) -> set[str]:
     """Return a version's files that are just a certificate or key whose other half fits.
 
     The other half is in the version, or in another of the service's secrets. A file that is made
-    of more fields than halves is left out, since one of those may be a password.
+    of more fields than halves is left out, since one of those may be a password. An expired
+    certificate fits nothing.
     """
     if not (version.keys and version.fields):
         return set()
     own = {(version.secret, file): keys for file, keys in version.keys.items()}
-    paired = paired_keys(_keys_after(files_of_service(service, swarm), {}) | own)
+    of_service = _keys_after(files_of_service(service, swarm), {}) | own
+    paired = paired_keys({file: k for file, k in of_service.items() if now < (k.expires or inf)})
     fitting = set()
     for file, keys in version.keys.items():
         fields = version.fields.files.get(file, version.fields.dates)

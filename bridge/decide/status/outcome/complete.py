@@ -120,7 +120,7 @@ def _tested_files(
         return files if _has_worked_with_credential(version, service, context) else frozenset()
     if _has_passed_verify(version, service, context):
         return files
-    return files & files_of_fitting_pairs(version, service, context.swarm)
+    return files & files_of_fitting_pairs(version, service, context.swarm, context.now)
 
 
 def _has_passed_verify(version: SecretVersion, service: Service, context: Context) -> bool:

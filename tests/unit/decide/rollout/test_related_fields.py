@@ -19,6 +19,7 @@ from bridge.report.status.table import status_json
 from tests.model.harness.field_shop import ALL, FIRST, FieldShop, listing
 from tests.support.fakes import POISON
 from tests.support.fakes.application import Application
+from tests.support.pem import ISSUER, make_pair
 
 PASSWORD = Precheck(engine=Engine.REDIS, host="db", port=6379, user_field="", password_field="DB")
 LOGIN = replace(PASSWORD, user_field="USER")
@@ -181,3 +182,15 @@ def test_a_receiver_for_a_path_hears_of_the_failure_of_its_field(pattern, is_tol
 
     _, state = notify(state, error="the swarm does not answer")
     assert any(problem.subject.secret for problem in state.descriptions) == is_told
+
+
+def test_a_certificate_that_has_expired_frees_neither_half_of_the_former_pair():
+    old, new = make_pair("web", ISSUER, days=800), make_pair("web", ISSUER, days=400)
+    shop = FieldShop(first={"cert": old.cert, "key": old.key}, mounts={"web": ("cert", "key")})
+    shop.patch(cert=new.cert, key=new.key)
+    assert shop.wait(assumes_tested=False)["exit_code"] == 0
+
+    shop.clock.now = new.certificate.not_valid_after_utc.timestamp() + 1
+    shop.settle()
+    assert shop.wait(assumes_tested=False)["exit_code"] == 3
+    assert "You can revoke" not in advice(shop)
