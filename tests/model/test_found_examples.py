@@ -293,6 +293,7 @@ def test_a_paused_dead_credential_does_not_keep_another_from_being_replaced():
 def test_a_version_stays_blamed_when_the_next_repeats_its_value():
     """The next version inherits the failure, so the alias does not pass to it."""
     model = Deploys()
+    model.repeats_typos = True
     trace = Trace(model)
     model.begin(
         actions=("pause", "continue", "rollback"),
@@ -782,6 +783,7 @@ def test_a_suspect_is_tried_beside_another_that_the_service_cannot_leave():
 
 def test_an_alias_that_passes_to_a_later_version_explains_an_earlier_failure():
     model = TidyDeploys()
+    model.repeats_typos = True
     trace = Trace(model)
     model.begin(
         actions=("pause", "rollback", "continue"),

@@ -182,12 +182,15 @@ class Machine(Promises):
 
     # --- the security team -----------------------------------------------------------------------
 
+    repeats_typos = False
+    """Whether all bad values of a kind have the same bytes."""
+
     @step(path=["db", "key"], kind=["good"] * 3 + [POISON, LATE])
     def rotate(self, path: str, kind: str) -> None:
         self.values += 1
         # Bytes that have failed are not tried again, so only some bad values repeat the last one.
         password = f"{CANARY}-{self.values}." if kind == "good" else kind
-        if kind in BAD:
+        if kind in BAD and not self.repeats_typos:
             password += f"~{self.values // 2}"
         self.ledger.write(path, {"password": password})
 
