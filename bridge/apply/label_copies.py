@@ -72,14 +72,12 @@ class SwarmWithLabelCopies(SwarmWrapper):
         if view.has_unparsed_objects:
             return []  # a Docker secret that is not understood may be a keeper, or a version
         # A new tree has thousands of writes due, of which a cycle makes only the first.
-        due = [name for name, notes in self._due.items() if notes]
-        in_use = (name for name in due if self._copy_holders[name].in_specs)
-        unused = (name for name in due if not self._copy_holders[name].in_specs)
-        return [
-            *(note for name in in_use for note in self._due[name]),
-            *self._state_config_updates(),
-            *(note for name in unused for note in self._due[name]),
-        ]
+        by_use = group_by_key(
+            (bool(self._copy_holders[name].in_specs), note)
+            for name, notes in self._due.items()
+            for note in notes
+        )
+        return [*by_use.get(True, ()), *self._state_config_updates(), *by_use.get(False, ())]
 
     def _choose_secrets_for_label_copies(self) -> None:
         before, self._copy_holders = self._copy_holders, {}
