@@ -404,14 +404,15 @@ class SwarmView:
 
     def health_of(self, service: Service, now: float) -> Health:
         """Return the health of a service, which is derived once for each cycle."""
-        health = self._health.get(service.id)
+        key = service.id, now == self.as_of  # a cycle asks in turn for its own time and this one
+        health = self._health.get(key)
         if health is None or health.now != now or health.history.service is not service:
             health = health_from(self.history_of(service), now)
-            self._health[service.id] = health
+            self._health[key] = health
         return health
 
     @cached_property
-    def _health(self) -> dict[str, Health]:
+    def _health(self) -> dict[tuple[str, bool], Health]:
         return {}
 
     def why_unschedulable(self, service: Service) -> Unschedulable | None:
