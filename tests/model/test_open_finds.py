@@ -133,3 +133,53 @@ def test_both_lost_credentials_of_a_service_have_an_alarm():
 )
 def test_a_whole_example(seed):
     run(Model, seed, steps=40, is_fresh=True)
+
+
+@open_find(
+    1660918, "after `retry` both lack the file, so the later wave does not wait for one at 0"
+)
+def test_a_retried_first_version_waits_for_an_earlier_wave_without_tasks():
+    model = Advised()
+    model.begin(
+        actions=("rollback", "pause", "rollback"),
+        replicas=(0, 1, 1),
+        in_flight=2,
+        everybody=True,
+        lags=True,
+        keep=1,
+        waves=(("[ac]",), ("b",)),
+        verified=True,
+        settle=8.0,
+        holds_drift=False,
+        failing="crash",
+    )
+    model.deadlines_are_suspended()
+    model.the_engine_restarts(after=2, unseen=3)
+    model.a_whole_rotation(path="db", kind="poison")
+    model.time_passes(times=8, choice=2)
+    model.teardown()
+
+
+@open_find(1660973, "the default target of `rollback` stays beside two newer, untried versions")
+def test_no_more_versions_stay_than_retain_allows():
+    model = Model()
+    model.begin(
+        actions=("continue", "rollback", "rollback"),
+        replicas=(1, 0, 1),
+        in_flight=3,
+        everybody=True,
+        lags=False,
+        keep=2,
+        waves=(("[ac]",), ("b",)),
+        verified=False,
+        settle=3.0,
+        holds_drift=False,
+        failing="crash",
+    )
+    model.deadlines_are_suspended()
+    model.a_whole_rotation(path="db", kind="poison")
+    model.rotate(path="db", kind="good")
+    model.a_rotation_that_cannot_be_started(name="c", times=1)
+    model.rolled_back_to(name="db", back=1)
+    model.a_failed_service_is_removed(path="db", away=1)
+    model.teardown()
