@@ -231,16 +231,6 @@ class Model(Claims, Withdrawals):
                         mark,
                     )
 
-    def ids_with_value_of(self, version: SecretVersion) -> set[str]:
-        """Return the ids of all Docker secrets that the ledger shows with a version's value."""
-        self.ledger.update()
-        files = self.ledger.files
-        own = files.get(version.id)
-        return {
-            version.id,
-            *(id_ for id_, file in files.items() if own and file.value == own.value),
-        }
-
     def shares_a_verdict(self, version: SecretVersion, service_id: str) -> bool:
         """Return whether a version is part of a unit in a service, and a task failed on a part."""
         return False

@@ -17,6 +17,7 @@ from bridge.model.configuration.desired import (
 )
 from bridge.model.configuration.probe import Probe
 from bridge.model.stored.marks import FAILURE_CAUSES
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.requests import Operator
 from bridge.servers.swarm import Swarm
@@ -179,6 +180,16 @@ class Machine(Promises):
     @step()
     def restarted(self) -> None:
         self.restart()
+
+    def ids_with_value_of(self, version: SecretVersion) -> set[str]:
+        """Return the ids of all Docker secrets that the ledger shows with a version's value."""
+        self.ledger.update()
+        files = self.ledger.files
+        own = files.get(version.id)
+        return {
+            version.id,
+            *(id_ for id_, file in files.items() if own and file.value == own.value),
+        }
 
     # --- the security team -----------------------------------------------------------------------
 
