@@ -9,6 +9,7 @@ import pytest
 from tests.model.harness.runs import run
 from tests.model.models.advised_models import Advised
 from tests.model.models.deploy_models import LeasedDeploys
+from tests.model.models.kinds import Kinds
 from tests.model.models.kv_model import Model
 from tests.model.models.leased_model import LeasedModel
 
@@ -182,4 +183,25 @@ def test_no_more_versions_stay_than_retain_allows():
     model.a_rotation_that_cannot_be_started(name="c", times=1)
     model.rolled_back_to(name="db", back=1)
     model.a_failed_service_is_removed(path="db", away=1)
+    model.teardown()
+
+
+@open_find(1660901, "a new task with too short a history must stay up longer than the model waits")
+def test_a_rotation_is_done_soon_after_a_server_has_exited_with_0():
+    model = Kinds()
+    model.begin(
+        form="replicated job",
+        scales=True,
+        declared=True,
+        action="continue",
+        order="stop-first",
+        replicas=(2, 1, 1),
+        in_flight=2,
+        everybody=False,
+        lags=False,
+        waves=(("b",),),
+    )
+    model.deadlines_are_suspended()
+    model.a_rotation_that_cannot_be_started(name="a", times=1)
+    model.a_server_exits_with_0(seconds=15)
     model.teardown()
