@@ -6,6 +6,7 @@ import time
 import pytest
 
 from bridge.model.text.times import timestamp
+from tests.integration.vault_status import enable, wait
 from tests.support.pem import ISSUER, NEW, make_pair
 
 pytestmark = pytest.mark.delivery
@@ -70,10 +71,12 @@ def test_a_certificate_in_kv_that_ends_is_overdue_until_it_is_renewed(lab):
     lab.sync()
     end = ending.certificate.not_valid_after_utc.timestamp()
     time.sleep(max(0, end - time.time()))
-    status = lab.status()["db"]
-    assert (status["state"], status["reason"]) == ("Synced", "Overdue")
+    status = lab.status(code=3)["db"]
+    assert (status["state"], status["reason"]) == ("Held", "Overdue")
     assert timestamp(end) in status["message"]
 
+    enable(lab, lab.mount, trigger=False)
+    lab.start("run")
     lab.vault.write(lab.mount, "db", password=NEW.cert)
-    lab.sync()
+    wait(lab, "--instance", lab.name("bridge"), path="db")
     assert lab.status()["db"]["reason"] == "UpToDate"
