@@ -276,6 +276,8 @@ def non_rollout_findings(
     for hold in reversed(decision.holds):  # the newest generation first
         if hold.reason == Reason.REVOCATION_FAILED:
             yield hold.as_finding(Rank.UNREVOKED, State.HELD)
+        elif hold.reason == Reason.OVERDUE:
+            yield hold.as_finding(Rank.CERTIFICATE_EXPIRED)
         elif hold.reason == Reason.WISH_REFUSED:
             yield hold.as_finding(Rank.REQUEST_REFUSED, State.SYNCED)
     for notice in reversed(aliases.notices):

@@ -71,6 +71,7 @@ def assemble_plan(
     decision = replace(
         decision,
         holds=(
+            *(age.notice for age in ages.values() if age.notice and age.has_expired(context.now)),
             *decision.holds,
             *holds_for_stored_revocation_failures(decision.holds, context.swarm),
         ),

@@ -5,11 +5,13 @@ newer value in Vault does not help while tasks hold the former one. Being overdu
 rollout or revocation.
 
 A certificate's end is an outage and no policy, so neither ``max_age: never`` nor ``rotates: false``
-exempts it. It counts only while a service has the secret: a tree may be full of former sites.
+exempts it. It counts only while a service has the secret: a tree may be full of former sites. Once
+it has passed, the secret is `Held` until somebody writes a new one, which is rolled out as usual.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 
 from bridge.decide.versions.content_age import content_dates_by_version, version_with_oldest_content
 from bridge.decide.versions.target import SecretTarget
@@ -41,6 +43,10 @@ class RotationDeadline:
     notice: Hold | None
     certificate_expires: float | None = None
 
+    def has_expired(self, now: float) -> bool:
+        """Return whether a certificate in use has ended; ``notice`` then names that one."""
+        return self.certificate_expires is not None and self.certificate_expires <= now
+
 
 def rotation_deadline_of(target: SecretTarget, world: World, now: float) -> RotationDeadline | None:
     """Return None for a secret that has neither ``max_age`` nor a certificate, or no version."""
@@ -56,9 +62,10 @@ def rotation_deadline_of(target: SecretTarget, world: World, now: float) -> Rota
     if not used and any(version.id in in_specs for version in versions):
         used = [oldest]  # the next task needs it, as that of a job
     # An outage outranks a rule, so a certificate's notice comes first.
-    limits = [
-        limit for version in used for limit in _certificate_limits(target, version, dates, now)
-    ]
+    limits = sorted(
+        (limit for version in used for limit in _certificate_limits(target, version, dates, now)),
+        key=attrgetter("certificate_expires"),
+    )
     if secret.max_age is not None:
         limits.append(_max_age_limit(target, oldest, dates, secret.max_age, now))
     return _earliest(limits) if limits else None

@@ -198,6 +198,11 @@ class Rank(IntEnum):
 
     Work goes on, so the holds below stop nothing yet.
     """
+    CERTIFICATE_EXPIRED = auto()
+    """The KV certificate in use has ended, and no other is on its way.
+
+    Clients refuse it now, while a pause alerts nobody.
+    """
     PAUSED = auto()
     """The secret is paused.
 

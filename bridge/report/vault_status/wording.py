@@ -22,6 +22,7 @@ _ALTHOUGH_IN_USE = {
     Reason.RETIRING: "the next rotation waits until the former credential is revoked",
     Reason.LEASE_ENDING: "it will expire before it is replaced",
     Reason.CERTIFICATE_INVALID: "no valid certificate can follow it",
+    Reason.OVERDUE: "its certificate has expired",
     Reason.CREDENTIAL_ENDED: "it has expired or was revoked",
     Reason.LEASE_VANISHED: "somebody has revoked it",
     Reason.REVOCATION_FAILED: "a former credential could not be revoked",

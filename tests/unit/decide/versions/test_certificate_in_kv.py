@@ -15,6 +15,7 @@ from bridge.model.versions.labels import KEYS
 from bridge.report.http.answers import BridgeState
 from bridge.report.metrics.states import state_metrics
 from bridge.report.next_step import next_step
+from bridge.report.notifications.problems import problems_of
 from bridge.report.page import page_of, read_query
 from bridge.report.page.render import render_page
 from bridge.report.status.table import print_status
@@ -55,6 +56,23 @@ def test_it_is_overdue_thirty_days_before_its_end_without_max_age():
     assert next_step(after) == "write a new value to Vault"
     assert "expired at" in condition_at(proxy, end).message
     assert proxy.condition("key").overdue_at is None
+
+
+def test_once_it_has_ended_the_secret_is_held_and_receivers_hear_of_that():
+    proxy, end = Proxy(**pair(YEARLY)), end_of(YEARLY)
+    world = proxy.look_at_all()
+    problems = []
+    for now in (end - 1, end):
+        plan = plan_of(proxy.desired, world, now=now)
+        problems.append(problems_of(CycleReport(at=now, took=0.1, world=world, plan=plan)))
+    (new,) = problems[1].keys() - problems[0].keys()
+    assert "expired at" in problems[1][new]
+    assert problems[0].keys() < problems[1].keys()  # nothing is reported as recovered
+    after = condition_at(proxy, end)
+    assert (after.state, after.reason) == (State.HELD, Reason.OVERDUE)
+    assert next_step(after) == "write a new value to Vault"
+    status = build_status_documents(proxy.desired, world, plan).documents["secrets/crt"]
+    assert "its certificate has expired" in status.summary
 
 
 def condition_with_ends(*ends, now):
