@@ -35,13 +35,14 @@ def _dry_run(shop, options=""):
     return re.split(r"-- Vault's \w+_statements.*\n", statements)
 
 
-def _compare(shop, vault, take_log, options=""):
+def _compare(shop, vault, take_log, options="", code=0):
     take_log(shop)
     statements, creation, revocation = _dry_run(shop, options)
     assert set(_changes(take_log(shop))) <= {"BEGIN READ ONLY", "ROLLBACK"}
-    shop.script("setup", options=options)
+    shop.script("setup", options=options, code=code)
     assert _changes(statements) == _changes(take_log(shop)) != []
-    _compare_role(vault, creation, revocation)
+    if not code:  # else the script has removed the new role again
+        _compare_role(vault, creation, revocation)
 
 
 def _compare_role(vault, creation, revocation):
@@ -104,8 +105,10 @@ def test_a_first_and_a_second_run_on_postgresql(shop, vault, client, user, attri
     shop.execute(f"create user master createrole createdb password '{shop.environ['PGPASSWORD']}'")
     shop.execute("grant usage on schema other to master")
     shop.environ["PGUSER"] = client
+    # `master` cannot grant what the application may use in `other`, so the script's test fails.
+    code = 3 if (client, user) == ("master", USER) else 0
     for _ in ("first run", "second run"):
-        _compare(shop, vault, _postgresql_log, f"--user {user}")
+        _compare(shop, vault, _postgresql_log, f"--user {user}", code)
 
 
 @postgresql
