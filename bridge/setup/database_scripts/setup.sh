@@ -243,6 +243,7 @@ prove_rights() {
     vault lease revoke -sync "$proof_lease" >/dev/null
     proof_lease=''
     vault delete "$mount/roles/$name" >/dev/null
+    echo "The new role $mount/roles/$name is removed again, so that no service gets it." >&2
   fi
   exit 3
 }
