@@ -37,7 +37,11 @@ from bridge.decide.versions.notices import (
     content_change_notices,
     damaged_first_value_warnings,
 )
-from bridge.decide.versions.overdue import RotationDeadline, rotation_deadline_of
+from bridge.decide.versions.overdue import (
+    RotationDeadline,
+    holds_for_ended_certificates,
+    rotation_deadline_of,
+)
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Chain
 from bridge.model.cycle.conditions import Condition, Hold
@@ -71,7 +75,7 @@ def assemble_plan(
     decision = replace(
         decision,
         holds=(
-            *(age.notice for age in ages.values() if age.notice and age.has_expired(context.now)),
+            *holds_for_ended_certificates(ages.values(), context.now),
             *decision.holds,
             *holds_for_stored_revocation_failures(decision.holds, context.swarm),
         ),

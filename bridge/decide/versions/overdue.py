@@ -9,7 +9,7 @@ exempts it. It counts only while a service has the secret: a tree may be full of
 it has passed, the secret is `Held` until somebody writes a new one, which is rolled out as usual.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 
@@ -43,9 +43,12 @@ class RotationDeadline:
     notice: Hold | None
     certificate_expires: float | None = None
 
-    def has_expired(self, now: float) -> bool:
-        """Return whether a certificate in use has ended; ``notice`` then names that one."""
-        return self.certificate_expires is not None and self.certificate_expires <= now
+
+def holds_for_ended_certificates(limits: Iterable[RotationDeadline], now: float) -> Iterator[Hold]:
+    """Yield the notice of each secret whose certificate in use has ended, to be a hold too."""
+    for limit in limits:
+        if limit.notice and limit.certificate_expires and limit.certificate_expires <= now:
+            yield limit.notice
 
 
 def rotation_deadline_of(target: SecretTarget, world: World, now: float) -> RotationDeadline | None:
