@@ -95,7 +95,9 @@ def test_the_proof_fails_until_the_data_of_another_database_can_pass(shop, issue
     shop.execute("createRole", "browses", privileges=[reads], roles=[], database="admin")
     shop.execute("grantRolesToUser", USER, roles=[{"role": "browses", "db": "admin"}])
     assert "on catalog.items: find" in shop.script("setup", "--dry-run")
-    assert "may use:\n  on catalog.items: find" in shop.script("setup", code=3)
+    printed = shop.script("setup", code=3)
+    assert "may use:\n  on catalog.items: find" in printed
+    assert f"roles/{DATABASE}\n  remove that role again" in printed.partition("Done:")[2]
     assert DATABASE not in shop.sh("vault list database/roles || true")
 
     shop.execute("createRole", "browses", privileges=[reads], roles=[], database="catalog")

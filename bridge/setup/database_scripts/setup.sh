@@ -243,7 +243,8 @@ prove_rights() {
     vault lease revoke -sync "$proof_lease" >/dev/null
     proof_lease=''
     vault delete "$mount/roles/$name" >/dev/null
-    echo "The new role $mount/roles/$name is removed again, so that no service gets it." >&2
+    done_steps="$done_steps
+  remove that role again, so that no service gets it"
   fi
   exit 3
 }
