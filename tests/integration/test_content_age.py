@@ -74,6 +74,7 @@ def test_a_certificate_in_kv_that_ends_is_overdue_until_it_is_renewed(lab):
     status = lab.status(code=3)["db"]
     assert (status["state"], status["reason"]) == ("Held", "Overdue")
     assert timestamp(end) in status["message"]
+    assert timestamp(end) in lab.cli("sync", code=3)
 
     enable(lab, lab.mount, trigger=False)
     lab.start("run")

@@ -1,8 +1,8 @@
 """Say when a secret is overdue for rotation: by ``max_age``, or because a certificate in KV ends.
 
 The versions that live tasks hold count; if no task holds any, the newest mirrored version does. A
-newer value in Vault does not help while tasks hold the former one. Being overdue causes no hold,
-rollout or revocation.
+newer value in Vault does not help while tasks hold the former one. Being overdue starts or delays
+no rollout and no revocation.
 
 A certificate's end is an outage and no policy, so neither ``max_age: never`` nor ``rotates: false``
 exempts it. It counts only while a service has the secret: a tree may be full of former sites. Once

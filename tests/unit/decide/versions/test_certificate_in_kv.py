@@ -75,15 +75,33 @@ def test_once_it_has_ended_the_secret_is_held_and_receivers_hear_of_that():
     assert "its certificate has expired" in status.summary
 
 
-def condition_with_ends(*ends, now):
-    """Return the condition while a service runs each version, whose certificate ends then."""
+@pytest.mark.parametrize("obstacle", ["a pause", "an outage of Vault"])
+def test_receivers_hear_of_the_end_while_the_renewal_is_held_up(obstacle):
+    proxy, end = Proxy(**pair(OLD)), end_of(OLD)
+    if obstacle == "a pause":
+        proxy.run("pause crt")
+    else:
+        proxy.vault.away = True
+    proxy.renew(**pair(YEARLY))
+    world = proxy.look_at_all()
+    plan = plan_of(proxy.desired, world, now=end)
+    problems = problems_of(CycleReport(at=end, took=0.1, world=world, plan=plan))
+    assert f"the certificate in v1 expired at {timestamp(end)}" in problems.values()
+
+
+def plan_with_ends(*ends, now):
+    """Return the plan while a service runs each version, whose certificate ends then."""
     versions = [
         secret_of(n, labels={**GOOD, KEYS: write_keys({"": FileKeys(expires=end)})})
         for n, end in enumerate(ends, start=1)
     ]
     services = [service_of(f"api{n}", f"db_v{n}") for n in range(1, len(ends) + 1)]
     world = world_of(document(len(ends)), versions, services)
-    return plan_of(desired_of(secrets=[wanted("db", "api1")]), world, now=now).conditions[0]
+    return plan_of(desired_of(secrets=[wanted("db", "api1")]), world, now=now)
+
+
+def condition_with_ends(*ends, now):
+    return plan_with_ends(*ends, now=now).conditions[0]
 
 
 def test_a_job_that_renews_after_two_thirds_raises_no_alarm():
@@ -97,6 +115,14 @@ def test_a_newer_certificate_in_use_may_end_first():
     now = parse_seconds(created(2))
     condition = condition_with_ends(now + 300 * DAY, now + 200 * DAY, now=now)
     assert condition.certificate_expires == now + 200 * DAY
+
+
+@pytest.mark.parametrize("ended", [1, 2])
+def test_the_hold_names_the_one_that_has_ended_beside_one_that_ends_soon(ended):
+    now = parse_seconds(created(2)) + 300 * DAY
+    ends = (now if number == ended else now + DAY for number in (1, 2))
+    (hold,) = (h for h in plan_with_ends(*ends, now=now).holds if h.reason == Reason.OVERDUE)
+    assert hold.message == f"the certificate in v{ended} expired at {timestamp(now)}"
 
 
 def test_one_that_was_mirrored_after_its_end_raises_no_alarm():
