@@ -47,7 +47,7 @@ class _Site:
             with installation.editing() as document:
                 document["secrets"][lab.name("dsn")] = {"database": role, "format": "json"}
         installation.grant()
-        (daily,) = re.findall(r"at rest ([\d,]+) requests", installation.run("check", "--json"))
+        (daily,) = re.findall(r"makes ([\d,]+) requests", installation.run("check", "--json"))
         self.estimate = int(daily.replace(",", "")) * 60 / _DAY
         self.guard = installation.start_guard()
         self.bridge = installation.start("run")
