@@ -371,10 +371,12 @@ def test_edited_labels_and_taken_names_are_repaired_or_held(lab: Lab) -> None:
     reasons = {name: secret["reason"] for name, secret in lab.status(code=3).items()}
     held = {"higher": "VersionWentBack", "odd": "NotOwned", "name": "NotOwned"}
     assert reasons == dict.fromkeys(names, "UpToDate") | held
+    mirrored = lab.swarm.secret_names()
+    copies = {n: [c for c in mirrored if c.startswith(lab.name(f"{n}_v2_"))] for n in again}
+    assert [len(copies[name]) for name in again] == [1, 1, 1]
+    # The service keeps a file with the same bytes, unless its labels name another path.
     references = lab.swarm.references(lab.name("api"))
-    for name in again:  # Vault's version is mirrored again, under another name
-        assert references.pop(name).startswith(lab.name(f"{name}_v2_"))
-    assert references == {n: lab.name(f"{n}_v2") for n in names if n not in again}
+    assert references == {n: lab.name(f"{n}_v2") for n in names} | {"source": copies["source"][0]}
     assert "vault-bridge.good" in _labels(lab, "good_v2")
 
     lab.rotate("higher")
