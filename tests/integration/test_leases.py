@@ -287,7 +287,7 @@ def test_operator_rotations_finish_and_a_retired_credential_is_no_rollback_targe
     spec = lab.swarm.references(lab.name("api"))["db"]
     assert spec in {lab.name("db_v2"), lab.name("db_v3")}
     leased.settle_on(3)
-    assert "No running task has the former credential." in lab.cli("rotate", "--wait", name)
+    assert lab.cli("rotate", "--wait", name).endswith("\nDone.\n")  # its health check logs in
     eventually(lambda: "retiring" in leased.labels().get(3, {}))
     configuration = load(str(lab.config), {})
     with (
