@@ -38,6 +38,9 @@ def _configure(installation: Installation) -> None:
     rotate_on = {"mount": installation.lab.mount, "path": _ROTATE_ON}
     with installation.editing() as document:
         document["rollout"].update(bake="1s", max_in_flight=len(_SECRETS))
+        # The tasks' only writable mount has a file for each of them.
+        services = map(installation.lab.name, _SECRETS)
+        document["rollout"]["services"] = {name: {"restart": "safe"} for name in services}
         document["retain"] = {"min_age": "1s"}
         document["defaults"] = {"lease": {"grace": "1s", "rotate_on": rotate_on}}
     installation.grant()
