@@ -4,14 +4,19 @@ Say that `api` has proved `db_v2`, and a stack deploy then gives it the alias `d
 still holds `db_v1`. The bridge leaves `api` there while the other services prove `db_v2`. Once
 `db_v2` is good, all services leave the alias in one cycle, so that the alias can be switched before
 the next deploy.
+
+The members of a cluster leave it one at a time. If a deploy interrupts that, it restarts all that
+have left at once, so the bridge tries again only after the deploys have stopped.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.records import (
     record_that_deploys_replace_starting_tasks,
+    was_move_to_good_version_undone,
     was_rollout_of_wanted_version_undone,
 )
 from bridge.decide.rollout.outlook import is_advancing, obstacle_of
@@ -59,10 +64,35 @@ def coordinate_alias_switch(
     ids = {s.id for s in services_using_aliases(aliases.outdated, on_alias[0].context.swarm)}
     on_outdated_alias = [rollout for rollout in on_alias if rollout.service.id in ids]
     if _can_switch_alias(name, aliases, on_outdated_alias):
+        if held := _held_after_interrupted_turns(name, aliases, on_outdated_alias):
+            return held
         return [_prioritise_leaving_alias(rollout, name) for rollout in on_outdated_alias]
     waiting = _services_awaiting_alias_switch(name, aliases, back_on_alias, users)
     others = [rollout for rollout in users if rollout not in waiting]
     return [_keep_service_on_alias(rollout, name, others) for rollout in waiting]
+
+
+def _held_after_interrupted_turns(
+    name: str, aliases: AliasState, on_alias: Sequence[ServiceRollout]
+) -> list[ServiceRollout]:
+    """Hold the services while deploys go on, if one has undone a cluster's move off the alias."""
+    images = Counter(rollout.service.restart_risks.image for rollout in on_alias)
+    interrupted = [
+        rollout
+        for rollout in on_alias
+        if rollout.service.may_be_cluster_member
+        and images[rollout.service.restart_risks.image] > 1
+        and was_move_to_good_version_undone(rollout.bindings[name])
+    ]
+    until = max(map(_time_when_no_more_deploys_are_expected, interrupted), default=0.0)
+    if until <= on_alias[0].context.now:
+        return []
+    message = "a deploy came before the services with one image had left the alias in turn"
+    staying = ((r, r.bindings[name]) for r in on_alias if _may_stay_on_alias(r, name, aliases))
+    return [
+        r.holding([b.make_hold(Reason.ALIAS_OUTDATED, message, until=until, steps=STOP_DEPLOYS)])
+        for r, b in staying
+    ]
 
 
 def _services_awaiting_alias_switch(

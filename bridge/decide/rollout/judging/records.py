@@ -266,6 +266,14 @@ def was_rollout_of_wanted_version_undone(binding: Binding) -> bool:
     return all(parse_seconds(record.at) >= parse_seconds(at) for at in causes)
 
 
+def was_move_to_good_version_undone(binding: Binding) -> bool:
+    """Return whether an undone rollout was no proof, but began once the version was good."""
+    wanted = binding.wanted
+    if wanted is None or not was_rollout_of_wanted_version_undone(binding):
+        return False
+    return parse_seconds(wanted.records[binding.service.id].at) >= parse_seconds(wanted.good)
+
+
 def reopened(rollout: Assessment, version: SecretVersion, record: RollRecord) -> SecretChange:
     """Reopen the rollout of a service that was updated at 0 replicas, and now has tasks."""
     service = rollout.service

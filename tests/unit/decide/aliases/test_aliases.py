@@ -11,10 +11,17 @@ from bridge.model.configuration.desired import (
     FileFields,
     Format,
     Mapping,
+    ServiceRule,
 )
 from bridge.model.configuration.probe import Probe
 from bridge.model.configuration.window import Window
-from bridge.model.cycle.actions import Annotate, MintGeneration, SwitchAlias, TendGeneration
+from bridge.model.cycle.actions import (
+    Annotate,
+    MintGeneration,
+    RollService,
+    SwitchAlias,
+    TendGeneration,
+)
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.alias import alias_labels
@@ -73,6 +80,58 @@ def test_rotation_finishes_although_deploys_come_more_often_than_a_bake_lasts(se
         stack.deploy_every(seconds, 1)
         if stack.condition.unused:
             break
+    assert (stack.alias, stack.condition.unused) == ("p2", (1,))
+
+
+def stack_with_mounts(order):
+    """Return services with one image and a writable mount each, which may be restarted."""
+    stack = Stack(bake=20.0, services=(ServiceRule("*", is_restart_safe=True),))
+
+    def change(spec):
+        mount = {"Type": "bind", "Source": "/srv/data", "Target": "/data"}
+        spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = [mount]
+        spec["UpdateConfig"]["Order"] = order
+
+    for service_id in stack.ids.values():
+        stack.swarm.edit(service_id, change)
+    stack.cycles_come_to_rest()
+    return stack
+
+
+def test_services_that_share_their_files_leave_the_alias_between_two_deploys():
+    stack = stack_with_mounts("start-first")
+    stack.write("p2")
+    stack.deploy_every(3, 60)
+    assert (stack.alias, stack.condition.unused) == ("p2", (1,))
+
+
+def test_a_cluster_is_not_restarted_in_vain_while_deploys_interrupt_its_turns():
+    stack = stack_with_mounts("stop-first")
+    stack.write("p2")
+    stack.deploy_every(3, 50)
+    tasks = stack.task_ids
+    stack.deploy_every(3, 10)
+    stack.seconds_pass(2)
+    assert stack.task_ids == tasks
+    assert (stack.condition.state, stack.condition.reason) == (State.HELD, Reason.ALIAS_OUTDATED)
+    assert "stop the deploys" in format_steps(advice_steps_for(stack.condition), "db")
+
+    stack.seconds_pass(int(stack.desired.rollout.timeout) - 5)
+    for _ in range(60):
+        stack.tick()
+        assert len(actions_of(stack.cycle(), RollService)) <= 1
+    assert (stack.alias, stack.condition.unused) == ("p2", (1,))
+
+
+def test_a_deploy_before_the_version_is_good_does_not_delay_a_cluster():
+    stack = stack_with_mounts("stop-first")
+    stack.write("p2")
+    stack.seconds_pass(2)
+    while sum(map(stack.version("db_v2").finished_rollout_to, stack.ids.values())) < 2:
+        stack.seconds_pass(1)
+    assert not stack.version("db_v2").good
+    stack.deploy()
+    stack.seconds_pass(120)
     assert (stack.alias, stack.condition.unused) == ("p2", (1,))
 
 
