@@ -121,7 +121,7 @@ class _Places:
             return ""
         service = rollout.service
         other = self._updating_by_image.get(service.restart_risks.image, service.name)
-        if other != service.name and (service.may_be_cluster_member or not rollout.frees_alias):
+        if other != service.name and not rollout.passes_its_turn:
             return f"waiting for {other}, which has the same image and a writable mount"
         if rollout.frees_alias:
             return ""  # all services leave the alias in one cycle

@@ -5,18 +5,19 @@ still holds `db_v1`. The bridge leaves `api` there while the other services prov
 `db_v2` is good, all services leave the alias in one cycle, so that the alias can be switched before
 the next deploy.
 
-The members of a cluster leave it one at a time. If a deploy interrupts that, it restarts all that
-have left at once, so the bridge tries again only after the deploys have stopped.
+Services with one image and writable mounts leave it in turn. If a deploy interrupts that, those
+with `start-first` leave together. The others may be a cluster, and each such deploy restarts all
+that have left at once. So they get one more try, and then wait until the deploys stop.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.records import (
     record_that_deploys_replace_starting_tasks,
-    was_move_to_good_version_undone,
+    start_of_undone_move,
     was_rollout_of_wanted_version_undone,
 )
 from bridge.decide.rollout.outlook import is_advancing, obstacle_of
@@ -34,6 +35,9 @@ from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.advice.table import STOP_DEPLOYS
 from bridge.model.reasons import Reason, ReasonFamily
 from bridge.model.stored.marks import QuarantineCause
+
+_FIRST_TRY_SECONDS = 30.0
+"""A move off the alias that begins this soon after its version is good starts the first try."""
 
 
 def coordinate_alias_switch(
@@ -64,35 +68,53 @@ def coordinate_alias_switch(
     ids = {s.id for s in services_using_aliases(aliases.outdated, on_alias[0].context.swarm)}
     on_outdated_alias = [rollout for rollout in on_alias if rollout.service.id in ids]
     if _can_switch_alias(name, aliases, on_outdated_alias):
-        if held := _held_after_interrupted_turns(name, aliases, on_outdated_alias):
-            return held
-        return [_prioritise_leaving_alias(rollout, name) for rollout in on_outdated_alias]
+        return _leave_alias(name, aliases, on_outdated_alias)
     waiting = _services_awaiting_alias_switch(name, aliases, back_on_alias, users)
     others = [rollout for rollout in users if rollout not in waiting]
     return [_keep_service_on_alias(rollout, name, others) for rollout in waiting]
 
 
-def _held_after_interrupted_turns(
+def _leave_alias(
     name: str, aliases: AliasState, on_alias: Sequence[ServiceRollout]
 ) -> list[ServiceRollout]:
-    """Hold the services while deploys go on, if one has undone a cluster's move off the alias."""
     images = Counter(rollout.service.restart_risks.image for rollout in on_alias)
-    interrupted = [
-        rollout
-        for rollout in on_alias
-        if rollout.service.may_be_cluster_member
-        and images[rollout.service.restart_risks.image] > 1
-        and was_move_to_good_version_undone(rollout.bindings[name])
-    ]
-    until = max(map(_time_when_no_more_deploys_are_expected, interrupted), default=0.0)
-    if until <= on_alias[0].context.now:
-        return []
-    message = "a deploy came before the services with one image had left the alias in turn"
-    staying = ((r, r.bindings[name]) for r in on_alias if _may_stay_on_alias(r, name, aliases))
+    in_turn = (
+        r for r in on_alias if (image := r.service.restart_risks.image) and images[image] > 1
+    )
+    undone = {r: at for r in in_turn if (at := start_of_undone_move(r.bindings[name])) is not None}
+    until = _time_of_next_try(
+        {r: at for r, at in undone.items() if r.service.may_be_cluster_member}
+    )
+    if until > on_alias[0].context.now:
+        staying = (rollout for rollout in on_alias if _may_stay_on_alias(rollout, name, aliases))
+        return [_hold_until_deploys_stop(rollout, name, until) for rollout in staying]
     return [
-        r.holding([b.make_hold(Reason.ALIAS_OUTDATED, message, until=until, steps=STOP_DEPLOYS)])
-        for r, b in staying
+        replace(
+            _prioritise_leaving_alias(rollout, name),
+            passes_its_turn=bool(undone) and not rollout.service.may_be_cluster_member,
+        )
+        for rollout in on_alias
     ]
+
+
+def _time_of_next_try(undone: Mapping[ServiceRollout, float]) -> float:
+    """Return when a cluster may leave the alias again, given its ``start_of_undone_move``.
+
+    The first try may have begun just before a deploy, so the second follows that deploy at once.
+    If the members change their order, an early start may stay on record; the timeout bounds that.
+    """
+    is_late = any(at > rollout.context.rollout.timeout for rollout, at in undone.items())
+    if not is_late and min(undone.values(), default=0.0) <= _FIRST_TRY_SECONDS:
+        return 0.0
+    return max(map(_time_when_no_more_deploys_are_expected, undone))
+
+
+def _hold_until_deploys_stop(rollout: ServiceRollout, name: str, until: float) -> ServiceRollout:
+    message = "deploys come before the services with one image have left the alias in turn"
+    binding = rollout.bindings[name]
+    return rollout.holding(
+        [binding.make_hold(Reason.ALIAS_OUTDATED, message, until=until, steps=STOP_DEPLOYS)]
+    )
 
 
 def _services_awaiting_alias_switch(

@@ -266,12 +266,13 @@ def was_rollout_of_wanted_version_undone(binding: Binding) -> bool:
     return all(parse_seconds(record.at) >= parse_seconds(at) for at in causes)
 
 
-def was_move_to_good_version_undone(binding: Binding) -> bool:
-    """Return whether an undone rollout was no proof, but began once the version was good."""
+def start_of_undone_move(binding: Binding) -> float | None:
+    """Return how many seconds after its version was good an undone rollout began, if it did."""
     wanted = binding.wanted
     if wanted is None or not was_rollout_of_wanted_version_undone(binding):
-        return False
-    return parse_seconds(wanted.records[binding.service.id].at) >= parse_seconds(wanted.good)
+        return None
+    seconds = parse_seconds(wanted.records[binding.service.id].at) - parse_seconds(wanted.good)
+    return seconds if seconds >= 0 else None
 
 
 def reopened(rollout: Assessment, version: SecretVersion, record: RollRecord) -> SecretChange:

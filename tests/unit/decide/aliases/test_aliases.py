@@ -123,15 +123,33 @@ def test_a_cluster_is_not_restarted_in_vain_while_deploys_interrupt_its_turns():
     assert (stack.alias, stack.condition.unused) == ("p2", (1,))
 
 
-def test_a_deploy_before_the_version_is_good_does_not_delay_a_cluster():
-    stack = stack_with_mounts("stop-first")
+def deploy_just_before_it_is_good(stack):
     stack.write("p2")
     stack.seconds_pass(2)
     while sum(map(stack.version("db_v2").finished_rollout_to, stack.ids.values())) < 2:
         stack.seconds_pass(1)
     assert not stack.version("db_v2").good
     stack.deploy()
-    stack.seconds_pass(120)
+
+
+@pytest.mark.parametrize("order", ["start-first", "stop-first"])
+def test_after_one_deploy_services_with_one_image_leave_the_alias_in_turn(order):
+    stack = stack_with_mounts(order)
+    deploy_just_before_it_is_good(stack)
+    for _ in range(90):
+        stack.tick()
+        assert len(actions_of(stack.cycle(), RollService)) <= 1
+    assert (stack.alias, stack.condition.unused) == ("p2", (1,))
+
+
+def test_a_cluster_tries_again_at_once_after_the_first_deploy_that_interrupts_its_turns():
+    stack = stack_with_mounts("stop-first")
+    deploy_just_before_it_is_good(stack)
+    while not (stack.version("db_v2").good and actions_of(stack.plan, RollService)):
+        stack.seconds_pass(1)
+    stack.deploy_every(1, 1)
+    assert stack.alias == "p1"
+    stack.seconds_pass(90)
     assert (stack.alias, stack.condition.unused) == ("p2", (1,))
 
 
