@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bridge.cli.wait.follow import wait_exit_code
+from bridge.cli.wait.follow import wait_exit_code, with_untested_values_held
 from bridge.errors import Exit
 from bridge.model.versions.outcome import Version
 from bridge.report.vault_status.documents import (
@@ -35,18 +35,23 @@ RECORDS = {
 }
 ANSWERS = [(release, answer) for release, each in RECORDS.items() for answer in each["answers"]]
 WITH_OUTCOMES = since("4893797f")
+HOLDING_UNTESTED = since("9c384efc")
 
 
-def verdicts_on(answer, documents, heartbeat):
-    """Ask the question of a recorded answer again, of the recorded documents."""
+def goal_of(answer):
     printed = answer["printed"]
     if answer["created"] is None:  # a role, whose generations Vault does not date
         wanted = Version(printed["version"], "")
         current = None
     else:
         wanted = current = Version(printed["version"], answer["created"])
+    return WaitGoal(printed["path"], wanted, current, until_unused=printed["until"] == "unused")
+
+
+def verdicts_on(answer, documents, heartbeat):
+    """Ask the question of a recorded answer again, of the recorded documents."""
     index = parse_status_document(Index, documents[INDEX])
-    names = index.paths[printed["path"]]
+    names = index.paths[answer["printed"]["path"]]
     instance = InstanceDocuments(
         folder="secret/bridge-status/shop-bridge",
         heartbeat=parse_status_document(HeartbeatDocument, heartbeat),
@@ -57,8 +62,7 @@ def verdicts_on(answer, documents, heartbeat):
             name: parse_status_document(SecretStatus, documents[SECRETS + name]) for name in names
         },
     )
-    goal = WaitGoal(printed["path"], wanted, current, until_unused=printed["until"] == "unused")
-    return wait_verdicts(goal, instance)
+    return wait_verdicts(goal_of(answer), instance)
 
 
 def question(case):
@@ -94,6 +98,8 @@ def test_a_status_with_outcomes_gives_the_recorded_answer(case):
     release, answer = case
     documents = RECORDS[release]["documents"]
     verdicts = verdicts_on(answer, documents, documents[HEARTBEAT])
+    if release in HOLDING_UNTESTED:
+        verdicts = with_untested_values_held(goal_of(answer), verdicts)
     assert wait_exit_code(verdicts) == answer["printed"]["exit_code"]
 
 

@@ -4,7 +4,6 @@ import subprocess
 
 import pytest
 
-from tests.compatibility.commits import COMMITS
 from tests.integration.poison import POISON
 from tests.integration.vault_status import enable, wait
 from tests.support.lab import ROOT, Lab
@@ -144,10 +143,10 @@ def test_a_typo_in_one_field_holds_up_no_other(lab: Lab):
 
 @pytest.mark.acceptance
 @pytest.mark.parametrize("has_failed", [False, True], ids=["rolling", "failed"])
-def test_a_swarm_of_the_last_release_with_one_version_for_all_fields(lab: Lab, has_failed):
+def test_a_swarm_of_release_0_11_0_with_one_version_for_all_fields(lab: Lab, has_failed):
     former = lab.folder / "former"
     former.mkdir()
-    archive = subprocess.check_output(["git", "archive", COMMITS[-1], "bridge"], cwd=ROOT)
+    archive = subprocess.check_output(["git", "archive", "4893797f", "bridge"], cwd=ROOT)
     subprocess.run(["tar", "-xC", former], input=archive, check=True)
     bridge, patch = _shop(lab, PYTHONPATH=str(former), PYTHONSAFEPATH="1")
     mail = patch()["MAIL"]
