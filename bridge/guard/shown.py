@@ -11,6 +11,7 @@ from typing import Any
 from bridge.model.stored.alias import labels_of_other_tools
 from bridge.model.stored.copies import read_label_copy, write_label_copy
 from bridge.model.stored.leased import lease_digest
+from bridge.model.swarm.command_line import without_export_script
 from bridge.model.swarm.fingerprint import (
     FINGERPRINT,
     HASHES_BY_ENGINE_KEY,
@@ -140,7 +141,8 @@ def visible_service(raw: Json) -> Json:
         DIGESTS_KEY: variable_digests(raw["Spec"].get("TaskTemplate") or {}),
     }
     visible["Spec"].setdefault("TaskTemplate", {}).update(digests)
-    visible["Spec"]["TaskTemplate"][RESTART_RISKS] = restart_risks_of(raw["Spec"]).write()
+    risks = restart_risks_of(without_export_script(raw["Spec"]))
+    visible["Spec"]["TaskTemplate"][RESTART_RISKS] = risks.write()
     return visible
 
 

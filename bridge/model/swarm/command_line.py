@@ -1,0 +1,59 @@
+"""A container's commands, without the script that "Move in" puts in front of them."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+Json = Mapping[str, Any]
+
+SHELL = "/bin/sh"
+
+_SCRIPT_START = "set -ef  # exports the secrets"
+"""The first words of `export_secrets.sh` in each release."""
+
+
+def split_export_script(words: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Return the names that a command's script exports, and the command that it then starts."""
+    match words:
+        case [_, "-c", script, names, *command] if script.startswith(_SCRIPT_START):
+            return names.split(), command
+        case _:
+            return [], list(words)
+
+
+def command_of(container: Json) -> list[str]:
+    """Return the entrypoint and the arguments in a ContainerSpec."""
+    words = [*(container.get("Command") or ()), *(container.get("Args") or ())]
+    return split_export_script(words)[1]
+
+
+def words_of_health_check(test: Sequence[str] | None) -> list[str]:
+    """Return the command that Docker runs for a health check's ``Test``; empty for none."""
+    match test:
+        case ["CMD", *command]:
+            return command
+        case ["CMD-SHELL", *command]:
+            return [SHELL, "-c", *command]  # a container does not inherit its image's SHELL
+        case _:
+            return []
+
+
+def health_check_command_of(container: Json) -> list[str]:
+    """Return the command of the health check in a ContainerSpec."""
+    test = (container.get("Healthcheck") or {}).get("Test")
+    return split_export_script(words_of_health_check(test))[1]
+
+
+def without_export_script(spec: Json) -> Json:
+    """Return a service's spec with the command line that it had before the edit.
+
+    The edit repeats the image's entrypoint, which a spec usually leaves out.
+    """
+    template = spec.get("TaskTemplate") or {}
+    container = template.get("ContainerSpec") or {}
+    names, command = split_export_script(container.get("Command") or ())
+    if not names:
+        return spec
+    if command and command[0].endswith("entrypoint.sh"):
+        command = command[1:]
+    container = {**container, "Command": command}
+    return {**spec, "TaskTemplate": {**template, "ContainerSpec": container}}
