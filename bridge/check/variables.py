@@ -10,6 +10,7 @@ from bridge.model.swarm.view import SwarmView
 from bridge.operate.variables import docker_secrets_to_compare, variables_by_secret
 from bridge.servers.swarm import Swarm
 from bridge.setup.credential_variables import variables_in_spec
+from bridge.setup.database_copies import is_first_start_copy
 
 _MAX_PAIRS = 1000
 """Each `deploy` runs this check, and each pair of a value and a Docker secret takes three calls."""
@@ -19,7 +20,12 @@ def check_variables(
     services: Iterable[Mapping[str, Any]], desired: Desired, view: SwarmView, swarm: Swarm
 ) -> Iterator[Finding]:
     """Warn of each such variable. The status reports those that are recorded."""
-    variables = [each for service in services for each in variables_in_spec(service["Spec"])]
+    variables = [
+        variable
+        for service in services
+        for variable in variables_in_spec(service["Spec"])
+        if not is_first_start_copy(variable, service["Spec"])
+    ]
     values = {value for variable in variables for value in variable.possible_secrets}
     docker_secrets = docker_secrets_to_compare(desired, view)
     if len(values) * len(docker_secrets) > _MAX_PAIRS:

@@ -21,6 +21,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.service import Service
 from bridge.model.swarm.variables import VariableRecord
 from bridge.model.swarm.view import SwarmView, hand_made_secrets_in_use
 from bridge.model.versions.labels import HAND_MADE
@@ -105,7 +106,7 @@ def _variables_in_use(
 ) -> Iterator[HandMadeVariable]:
     for record in swarm.variables.get(name, ()):
         service = swarm.service_by_name.get(record.service)
-        if service is None:
+        if service is None or _is_first_start_copy(record, service):
             continue
         is_in_spec = record.digest in service.variables
         tasks = swarm.tasks_by_service.get(service.id, ())
@@ -113,6 +114,22 @@ def _variables_in_use(
             yield HandMadeVariable(
                 secret=name, variable=record, sources=sources, is_in_spec=is_in_spec
             )
+
+
+def _is_first_start_copy(record: VariableRecord, service: Service) -> bool:
+    """A database that has lost its volume since `adopt` reads the variable at each start."""
+    return record.is_for_first_start and service.restart_risks.keeps_database
+
+
+def first_start_copies(name: str, swarm: SwarmView) -> tuple[str, ...]:
+    """Return the variables in which databases keep a secret's first value, as "NAME of SERVICE"."""
+    return tuple(
+        f"{record.name} of {service.name}"
+        for record in swarm.variables.get(name, ())
+        if (service := swarm.service_by_name.get(record.service))
+        and _is_first_start_copy(record, service)
+        and record.digest in service.variables
+    )
 
 
 def _base_names_of_files(version: SecretVersion) -> list[str]:

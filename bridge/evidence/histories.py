@@ -254,6 +254,26 @@ class SecretHistory:
     forgotten: float | None = None
     unrevoked: tuple[VersionValidity, ...] = ()
 
+    def is_age_a_minimum(self, rotation: RecordedRotation) -> bool:
+        """Return whether a version has a value that was copied to Vault from a variable.
+
+        Its date is that of the oldest spec known to have had it, so its true age is unknown.
+        """
+        return any(
+            first.is_first_version and rotation.content_created == first.content_created
+            for first in self.rotations
+            if first.content_created and first.content_created < (first.created or 0)
+        )
+
+    def is_age_of_replaced_content_a_minimum(self, number: int) -> bool:
+        """Return that for the version which the rotation with this index has replaced."""
+        former = self._replaced_by(number)
+        return former is not None and self.is_age_a_minimum(former)
+
+    def _replaced_by(self, number: int) -> RecordedRotation | None:
+        oldest = min(self.rotations[number].replaced_versions, default=0)
+        return self._last_rotation_of_version(oldest, number)
+
     def age_of_replaced_content(self, number: int) -> float | None:
         """Return how old the content in use had become when the next one was good everywhere.
 
@@ -261,7 +281,7 @@ class SecretHistory:
             number: Index of the next rotation. Returns None if the records do not show both.
         """
         rotation = self.rotations[number]
-        former = self._last_rotation_of_version(min(rotation.replaced_versions, default=0), number)
+        former = self._replaced_by(number)
         if former is None or former.content_created_at is None or rotation.good is None:
             return None
         return rotation.good - former.content_created_at

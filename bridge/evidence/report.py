@@ -325,12 +325,17 @@ def _content_ages_to_check_against_max_age(
         became_good_in_period = rotation.good and rotation.good >= (report.wanted.since or 0)
         if rotation.replaced_versions and became_good_in_period:
             yield history.age_of_replaced_content(number)
+            if history.is_age_of_replaced_content_a_minimum(number):
+                yield None
     if history.secret in report.fields:
         yield None  # records from before each field was a secret: which of them is still in use?
     elif history.unused is None and history.forgotten is None:
-        created = history.rotation_with_oldest_content_in_use.content_created_at
+        oldest = history.rotation_with_oldest_content_in_use
+        created = oldest.content_created_at
         yield None if created is None else report.end - created
-        if not history.in_use and not history.rotation_with_oldest_content_in_use.adopted:
+        if history.is_age_a_minimum(oldest):
+            yield None
+        if not history.in_use and not oldest.adopted:
             yield None  # services may have a version from before the records
 
 
@@ -431,12 +436,14 @@ _TABLE_HEAD = """
 def _table_row(history: SecretHistory, number: int, limit: float | None) -> str:
     rotation = history.rotations[number]
     name, docker_name = markdown_code(rotation.name), rotation.version_names[0].docker_name
+    age = _age_text(history.age_of_replaced_content(number), limit)
+    is_minimum = history.is_age_of_replaced_content_a_minimum(number)
     cells = (
         f"{name} as {markdown(docker_name)}" if docker_name else name,
         describe_requester(rotation.asked_by, markdown, markdown_code) or "-",
         _timestamp_or_dash(rotation.created),
         _timestamp_or_dash(rotation.good),
-        _age_text(history.age_of_replaced_content(number), limit),
+        f"at least {age}" if is_minimum and rotation.good else age,
         _overlap_text(rotation, history.overlaps_of(number)),
         _rotation_outcome_text(rotation),
     )
@@ -494,6 +501,9 @@ def _age_at_period_end_text(
     if oldest.content_created_at is None:
         return f"{text}; the records do not show when Vault created it."
     age = _age_text(max(0.0, end - oldest.content_created_at), limit)
+    if history.is_age_a_minimum(oldest):
+        since = _content_date_text(oldest)
+        return f"{text}, moved in with a value in use since {since} or earlier: at least {age}."
     if oldest.content_created_at != oldest.created:
         return f"{text}, with content of {_content_date_text(oldest)}: {age}."
     return f"{text}, created {_timestamp_or_dash(oldest.created)}: {age}."

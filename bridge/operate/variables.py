@@ -6,16 +6,19 @@ searched for in all variables.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from bridge.model.configuration.desired import Desired, may_be_a_credential
 from bridge.model.content.newlines import newline_variants
 from bridge.model.content.payload import MAX_BYTES, Concealed
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.swarm.variables import VariableRecord, variable_digest
+from bridge.model.swarm.variables import VariableRecord, variable_digest, variables_of
 from bridge.model.swarm.view import SwarmView, group_by_key, hand_made_secrets_in_use
+from bridge.model.text.times import parse_seconds
 from bridge.servers.swarm import Swarm
 from bridge.setup.credential_variables import Variable, variables_in_spec
+from bridge.setup.database_copies import is_first_start_copy
 
 
 def has_value(swarm: Swarm, docker: DockerSecret, value: str) -> bool:
@@ -79,21 +82,50 @@ def records_after_adoption(
     found: Iterable[Variable],
     services: Sequence[Mapping[str, Any]],
     now: float,
+    since: Mapping[Variable, float],
 ) -> list[VariableRecord]:
     """Return a secret's records, with new ones for the variables that were found.
 
     A former record stays, with its time, while a spec or a previous spec has its variable: the
     Docker secret with that value may have been pruned.
+
+    Args:
+        since: Since when their services have had the variables that move in.
     """
     specs = (
         service[key] for service in services for key in ("Spec", "PreviousSpec") if key in service
     )
     present = {_key_of(variable) for spec in specs for variable in variables_in_spec(spec)}
-    times = dict.fromkeys(map(_key_of, found), now)
-    for record in former:
-        if (key := (record.service, record.name, record.digest)) in present:
-            times[key] = record.at
-    return [VariableRecord(*key, at) for key, at in sorted(times.items())]
+    records = {(each.service, each.name, each.digest): each for each in former}
+    records = {key: record for key, record in records.items() if key in present}
+    spec_by_name = {service["Spec"]["Name"]: service["Spec"] for service in services}
+    for variable in found:
+        key = _key_of(variable)
+        record = records.get(key, VariableRecord(*key, now))
+        records[key] = replace(
+            record,
+            since=record.since or since.get(variable, 0.0),
+            is_for_first_start=is_first_start_copy(variable, spec_by_name[variable.service]),
+        )
+    return sorted(records.values())
+
+
+def first_seen_times(
+    services: Iterable[Mapping[str, Any]], tasks: Iterable[Mapping[str, Any]]
+) -> dict[Variable, float]:
+    """Return for each variable the time of the oldest spec that is known to have had its value.
+
+    A service's own time moves with each deploy, even an unchanged one. That of a task does not.
+    """
+    tasks_by_service = group_by_key((task["ServiceID"], task) for task in tasks)
+    times = {}
+    for service in services:
+        specs = [(service["UpdatedAt"], service["Spec"]["TaskTemplate"])]
+        specs += ((t["CreatedAt"], t["Spec"]) for t in tasks_by_service.get(service["ID"], ()))
+        had = [(parse_seconds(at), variables_of(s.get("ContainerSpec") or {})) for at, s in specs]
+        for each in variables_in_spec(service["Spec"]):
+            times[each] = min(at for at, values in had if values.get(each.name) == each.value)
+    return times
 
 
 def _key_of(variable: Variable) -> tuple[str, str, str]:

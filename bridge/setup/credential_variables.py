@@ -79,7 +79,7 @@ class Variable:
     def seems_credential(self) -> bool:
         """Whether it is named like a credential, or has a password inside."""
         return bool(self.passwords) or (
-            _is_credential_name(self.name) and not _SETTING.fullmatch(self.value)
+            _is_credential_name(self.name) and not is_setting(self.value)
         )
 
     @property
@@ -97,6 +97,11 @@ class Variable:
         spellings = f"{self.value}\0{unquote(self.value)}"
         inside = {value for value in known if value in spellings and is_distinctive(value)}
         return inside.union(value for value in self.possible_secrets if value in known)
+
+
+def is_setting(value: str) -> bool:
+    """Return whether a value is a switch, a small number, a path or an address."""
+    return _SETTING.fullmatch(value) is not None
 
 
 def is_distinctive(credential: str) -> bool:

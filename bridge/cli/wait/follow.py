@@ -205,6 +205,8 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
         yield warning
     if wait_exit_code(verdicts) == Exit.DONE:
         yield _success_line(goal, verdicts, waited)
+        if goal.until_unused:
+            yield from _note_on_first_start_copies(verdicts)
         # That step is about another write, and would contradict the line above.
         yield from _advice_lines(verdicts, already_said=KEEP_FORMER_VALUE)
     else:
@@ -227,6 +229,16 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
             yield "To do: wait again. If nothing changes, tell the swarm's operators"
         else:
             yield f"To do: {_TELL_OPERATORS}"
+
+
+def _note_on_first_start_copies(verdicts: Verdicts) -> Iterator[str]:
+    statuses = (verdict.status for verdict in verdicts.values() if verdict.status)
+    if copies := sorted({copy for status in statuses for copy in status.first_start_copies}):
+        yield encode.line(
+            f"Note: the password of the database's first start stays in {join_with_and(copies)}."
+            " Before you revoke that one, change whatever reads it there by `docker exec`, such as"
+            " a backup."
+        )
 
 
 def _advice_lines(verdicts: Verdicts, *, already_said: str = "") -> Iterator[str]:

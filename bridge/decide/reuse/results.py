@@ -212,7 +212,9 @@ def _is_secret_synced_and_idle(target: SecretTarget, result: SecretResult) -> bo
     if result.holds or result.postponed or result.valid_until == NOT_REUSABLE:
         return False
     condition = result.condition
-    return condition is not None and condition.state == State.SYNCED and not condition.hand_made
+    if condition is None or condition.hand_made or condition.first_start_copies:
+        return False  # they are in services that need not have the secret
+    return condition.state == State.SYNCED
 
 
 def _split_plan_by_secret(decided: PlanWithSteps) -> defaultdict[str, SecretResult]:

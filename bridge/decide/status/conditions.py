@@ -6,6 +6,7 @@ from functools import lru_cache
 
 from bridge.decide.context import Context
 from bridge.decide.credentials.deadlines import lease_conditions_of_removed_entry
+from bridge.decide.hand_made import first_start_copies
 from bridge.decide.rollout.judging.records import last_rollout_event_at
 from bridge.decide.status.advice_facts import (
     case_specific_advice,
@@ -82,6 +83,7 @@ def build_condition(
         version_names=_version_names(versions),
         has_files=bool(versions and versions[0].file),
         hand_made=hand_made_uses(name, source, context),
+        first_start_copies=first_start_copies(name, swarm),
         rotation=_name_of_latest_rotation(target, context.instance),
         created=oldest_running_content_date(versions, context.world, ageless_files),
         changed=_last_change_at(services, stored),

@@ -39,7 +39,7 @@ def content_dates_by_version(
         ageless: The names of the files that nobody rotates, and whose age is therefore ignored. It
             is None for a secret that is not configured any more.
     """
-    if not any(map(_may_repeat_earlier_content, versions)):
+    if not any(_may_be_older_than_its_write(version, world) for version in versions):
         return {version.id: version.content_dates for version in versions}
     times = _content_dates_by_docker_id(versions, world)
     dates: dict[str, ContentDates] = {}
@@ -91,8 +91,20 @@ def _version_ids_with_hand_made_value(versions: Sequence[SecretVersion]) -> set[
     return {v.id for v in mirrored if any(has_same_value(v, other) for other in hand_made)}
 
 
-def _may_repeat_earlier_content(version: SecretVersion) -> bool:
-    return bool(version.dated or version.same or version.unchanged or version.adopted)
+def _may_be_older_than_its_write(version: SecretVersion, world: World) -> bool:
+    is_repeat = version.dated or version.same or version.unchanged
+    return bool(is_repeat or version.adopted or _in_swarm_since(version, world))
+
+
+def _in_swarm_since(version: SecretVersion, world: World) -> float | None:
+    """Return since when services have had a value that was moved in; None for any other value."""
+    if version.adopted:
+        return version.created
+    if version.secret not in world.swarm.variables or version.identity.version != 1:
+        return None  # `adopt --copy` writes only a path's first version
+    written = parse_seconds(version.identity.created)
+    records = world.swarm.variables[version.secret]
+    return min((each.since for each in records if each.since and written <= each.at), default=None)
 
 
 def _replaces_no_field_that_ages(
@@ -142,9 +154,9 @@ def _content_dates_by_docker_id(versions: Sequence[SecretVersion], world: World)
     for version in versions:
         for file, stored in version.files.items():
             time = version.content_dates.files.get(file, version.identity.created)
-            if version.adopted:
+            if (since := _in_swarm_since(version, world)) is not None:
                 # Services often had the value long before somebody wrote it to Vault.
-                in_swarm = hand_made_identity(version.identity.source, version.created).created
+                in_swarm = hand_made_identity(version.identity.source, since).created
                 time = min(time, in_swarm, key=parse_nanoseconds)
             times[stored.id] = time
     equals: dict[str, list[str]] = {}
@@ -217,7 +229,8 @@ def content_date_label_writes(targets: Iterable[SecretTarget], world: World) -> 
     The evidence for auditors takes the dates from these labels.
     """
     for target in targets:
-        if target.unread or not any(map(_may_repeat_earlier_content, target.all_versions)):
+        older = (v for v in target.all_versions if _may_be_older_than_its_write(v, world))
+        if target.unread or not any(older):
             continue
         dates = content_dates_by_version(
             target.all_versions, world, target.secret.never_rotated_files

@@ -369,6 +369,7 @@ class Condition:
         has_files: Whether each version has a Docker secret for each of several files.
         hand_made: The hand-made Docker secrets that may hold a former value, so that no former
             value counts as unused. Includes those of other secrets with the same Vault path.
+        first_start_copies: The variables in which databases keep the value of their first start.
     """
 
     name: str
@@ -404,6 +405,7 @@ class Condition:
     version_names: tuple[VersionName, ...] = ()
     has_files: bool = False
     hand_made: tuple[HandMadeUse, ...] = ()
+    first_start_copies: tuple[str, ...] = ()
     delivery: Delivery = Delivery()
 
     def name_of(self, number: int) -> VersionName:

@@ -7,7 +7,7 @@ bridge then follows them by their digests, which the guard shows too.
 import hashlib
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import astuple, dataclass
+from dataclasses import astuple, dataclass, field, replace
 from typing import Any
 
 from bridge.model.versions.labels import PREFIX, none_if_damaged
@@ -53,12 +53,18 @@ class VariableRecord:
     Attributes:
         service: Its name, which a stack that is deployed anew keeps.
         at: When it was found, in seconds since the epoch.
+        since: For one in ``adopt_variables``: the earliest time at which the service is known to
+            have had this value; else 0.
+        is_for_first_start: Whether a database has read it only to create a user. It then keeps no
+            value in use.
     """
 
     service: str
     name: str
     digest: str
     at: float
+    since: float = field(default=0.0, kw_only=True)
+    is_for_first_start: bool = field(default=False, kw_only=True)
 
 
 def write_variable_records(records: Iterable[VariableRecord]) -> str:
@@ -69,7 +75,9 @@ def write_variable_records(records: Iterable[VariableRecord]) -> str:
 @none_if_damaged
 def read_variable_records(text: str) -> tuple[VariableRecord, ...]:
     """Parse a secret's records from its label; None if it is damaged."""
-    return tuple(
-        VariableRecord(str(service), str(name), str(digest), float(at))
-        for service, name, digest, at in json.loads(text)
-    )
+    records = []
+    for service, name, digest, at, *more in json.loads(text):
+        since, is_for_first_start = more or (0, False)  # 0.12.0 has stored neither
+        record = VariableRecord(str(service), str(name), str(digest), float(at), since=float(since))
+        records.append(replace(record, is_for_first_start=is_for_first_start is True))
+    return tuple(records)

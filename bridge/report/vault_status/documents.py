@@ -79,6 +79,7 @@ class SecretStatus:
             ``WhyCredentialIsUnchecked``.
         next_step: The first step of ``to_do`` in a few words.
         steps: ``to_do`` with each step as a line.
+        first_start_copies: The variables in which databases keep the value of their first start.
     """
 
     source: str
@@ -120,6 +121,7 @@ class SecretStatus:
     outcomes: tuple[VersionOutcome, ...] | None = None
     untouched: tuple[int, ...] = ()
     partial: tuple[VersionOutcome, ...] = ()
+    first_start_copies: tuple[str, ...] = ()
 
     def outcome_of(self, path: str, version: Version) -> VersionOutcome | None:
         """Return the outcome of a version of ``source`` or ``rotate_on``; None if there is none."""

@@ -109,6 +109,7 @@ def _facts(
         unrevoked=tuple(credential.version for credential in condition.unrevoked),
         kept_users=tuple(user.name for user in condition.unconfirmed_users if user.has_access),
         unchecked=condition.unchecked,
+        first_start_copies=condition.first_start_copies,
         vault_name=current.name.docker_name if current else None,
         running_name=condition.running_name.docker_name if condition.running_name else None,
         running_outside_vault=_running_outside_vault(condition, versions),

@@ -49,6 +49,22 @@ def test_next_rotation_shows_the_full_age_of_the_replaced_content():
     assert row.endswith("| good |")
 
 
+MOVED = [*rotation(1, 10), record("content_dated", 1, 10, content_created=FIRST)]
+
+
+def test_the_age_of_a_moved_value_is_unknown_until_the_least_age_is_too_high():
+    page = page_at(MOVED, 20, {"db": 30 * DAY})
+    assert "with an unknown age: db." in page
+    assert f"since {FIRST} or earlier: at least 21.0 days." in page
+    assert "- Older than `max_age` in the period: db." in page_at(MOVED, 35, {"db": 30 * DAY})
+
+
+def test_the_successor_of_a_moved_value_has_a_known_age():
+    page = page_at([*MOVED, *rotation(2, 20)], 25, {"db": 30 * DAY})
+    assert "| at least 21.0 days |" in page
+    assert "or earlier" not in page
+
+
 def test_a_period_with_only_a_patch_has_no_good_rotation():
     page = page_at(rotation(2, 20, **UNCHANGED), 21, {"db": 30 * DAY})
     assert "- Secrets without a good rotation: db." in page

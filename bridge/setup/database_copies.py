@@ -1,0 +1,67 @@
+"""Tells whether a database reads a variable only at its first start, when it creates its users.
+
+Such a copy of a password stays where it is. No rotation has to replace it, so none restarts the
+database, and it keeps no former value in use.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from bridge.model.swarm.command_line import (
+    command_of,
+    health_check_command_of,
+    without_export_script,
+)
+from bridge.model.swarm.restart_risks import restart_risks_of
+from bridge.setup.command_values import forms_in
+from bridge.setup.credential_variables import Variable
+
+Spec = Mapping[str, Any]
+
+_FOR_FIRST_START = re.compile(
+    r"(?!.*(REPLICA|MASTER|BACKUP|GALERA))"
+    r"(POSTGRES(QL)?|MYSQL|MARIADB|MONGO(DB)?|MSSQL|SA|(DOCKER_)?INFLUXDB)_(\w+_)?(PASSWORD|TOKEN)"
+)
+_FOR_CLIENTS = {"PGPASSWORD": "psql", "MYSQL_PWD": "mysql|mariadb"}
+"""Variables that only these programs read, as in `docker exec`."""
+
+_NEEDS_NO_LOGIN = re.compile(r"\b(mysqladmin|mariadb-admin)\b[^|;&]*\bping\b[^|;&]*")
+"""It exits with 0 when its login is refused, since the server has answered."""
+
+
+def is_database(spec: Spec) -> bool:
+    """Return whether a service seems to be a database server."""
+    risks = restart_risks_of(without_export_script(spec))
+    restarts = (spec["TaskTemplate"].get("RestartPolicy") or {}).get("Condition") != "none"
+    is_job = not restarts or any(mode.endswith("Job") for mode in spec.get("Mode") or ())
+    return (risks.has_database_folder or risks.has_database_image) and not is_job
+
+
+def is_named_for_first_start(name: str) -> bool:
+    """Return whether the images of databases create a user with this variable's password."""
+    return _FOR_FIRST_START.fullmatch(name) is not None
+
+
+def why_database_needs(variable: Variable, spec: Spec) -> str | None:
+    """Return why a database reads a variable after its first start; None if it does not."""
+    container = spec["TaskTemplate"].get("ContainerSpec") or {}
+    if not (is_named_for_first_start(variable.name) or variable.name in _FOR_CLIENTS):
+        return "may read it at each start"
+    if not restart_risks_of(without_export_script(spec)).keeps_database:
+        return "has no volume for its data, so that each start sets this password again"
+    check = " ".join(health_check_command_of(container))
+    if "grep" not in check:
+        check = _NEEDS_NO_LOGIN.sub("", check)
+    for where, text in (("health check", check), ("command", " ".join(command_of(container)))):
+        reader = rf"\$\{{?{variable.name}\b"
+        if variable.name in _FOR_CLIENTS:
+            reader += rf"|\b({_FOR_CLIENTS[variable.name]})(\s|$)"
+        if re.search(reader, text) or forms_in([text], variable.value):
+            return f"logs in with it in its {where}"
+    return None
+
+
+def is_first_start_copy(variable: Variable, spec: Spec) -> bool:
+    """Return whether a service is a database that has needed a variable only at its first start."""
+    return is_database(spec) and why_database_needs(variable, spec) is None

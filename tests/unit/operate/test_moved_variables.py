@@ -1,0 +1,119 @@
+"""What `adopt` records of a variable that moves in: its age, and a database's first-start copy."""
+
+from dataclasses import replace
+
+import pytest
+
+from bridge.cli.wait.follow import closing_lines
+from bridge.model.swarm.variables import VariableRecord, read_variable_records, variable_digest
+from bridge.model.text.times import timestamp
+from bridge.operate.requests import Operator
+from bridge.operate.variables import first_seen_times, records_after_adoption
+from bridge.report.vault_status.verdict import WaitGoal
+from bridge.setup.credential_variables import Variable, variables_in_spec
+from tests.model.harness.status import Status
+from tests.unit.decide.aliases.stack import Stack
+
+DAY = 86400.0
+
+
+def record_variables_of(stack, service_id, since=0.0):
+    service = stack.swarm.service(service_id)
+    found = variables_in_spec(service["Spec"])
+    records = records_after_adoption(
+        (), found, [service], stack.clock(), dict.fromkeys(found, since)
+    )
+    Operator(stack.swarm, stack.desired, clock=stack.clock).record_variables({"db": records})
+    stack.seconds_pass(10)
+
+
+def with_database(name="POSTGRES_PASSWORD", **container):
+    stack = Stack()
+    service_id = stack.swarm.deploy("pg", 1, "pause", secrets=[])
+
+    def change(spec):
+        mount = {"Type": "bind", "Source": "/srv/db", "Target": "/var/lib/postgresql/data"}
+        spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = [mount]
+        spec["TaskTemplate"]["ContainerSpec"] |= {"Env": [f"{name}=p1"], **container}
+
+    stack.swarm.edit(service_id, change)
+    stack.seconds_pass(30)
+    record_variables_of(stack, service_id)
+    return stack
+
+
+def last_lines_of_wait(stack):
+    """Return what `wait --until unused` ends with; None unless it frees the former value."""
+    status = Status(stack.desired, stack.former, stack.plan)
+    seen = status.documents["secrets/db"].seen
+    goal = WaitGoal("kv/db", seen, seen, until_unused=True)
+    verdicts = {("default", name): verdict for name, verdict in status.verdicts(goal).items()}
+    return " ".join(closing_lines(goal, verdicts)) if status.is_done(goal) else None
+
+
+def check(script):
+    return {"Healthcheck": {"Test": ["CMD-SHELL", script]}}
+
+
+@pytest.mark.parametrize(
+    "container", [{}, check("pg_isready"), check("mysqladmin -p$POSTGRES_PASSWORD ping")]
+)
+def test_a_first_start_copy_holds_nothing_and_is_mentioned(container):
+    stack = with_database(**container)
+    stack.rotate("p2")
+    assert stack.alias == "p2"
+    assert "stays in POSTGRES_PASSWORD of pg" in last_lines_of_wait(stack)
+
+
+@pytest.mark.parametrize(
+    ("name", "container"),
+    [
+        ("AWS_SECRET_ACCESS_KEY", {}),
+        ("POSTGRESQL_REPLICATION_PASSWORD", {}),
+        ("POSTGRES_PASSWORD", check("PGPASSWORD=${POSTGRES_PASSWORD} psql -c 'select 1'")),
+        ("POSTGRES_PASSWORD", check("mysql -pp1 -e 'select 1'")),
+        ("PGPASSWORD", check("psql -c 'select 1'")),
+        ("POSTGRES_PASSWORD", {"Image": "postgres", "Mounts": []}),
+    ],
+)
+def test_a_copy_that_the_database_reads_again_keeps_the_value_in_use(name, container):
+    stack = with_database(name, **container)
+    stack.rotate("p2")
+    assert last_lines_of_wait(stack) is None
+
+
+def test_a_moved_value_is_as_old_as_its_spec_until_it_is_rotated():
+    stack = Stack()
+    (secret,) = stack.desired.secrets
+    stack.desired = replace(stack.desired, secrets=(replace(secret, max_age=90 * DAY),))
+    web = stack.swarm.deploy("web", 1, "pause", secrets=[])
+    stack.swarm.edit(web, lambda s: s["TaskTemplate"]["ContainerSpec"].update(Env=["KEY=p1"]))
+    since = float(int(stack.clock()) - 100 * DAY)
+    record_variables_of(stack, web, since)
+    assert (stack.condition.created, stack.condition.overdue) == (since, True)
+
+    stack.swarm.remove_service(web)
+    Operator(stack.swarm, stack.desired, clock=stack.clock).record_variables({"db": []})
+    stack.rotate("p1", user="another")
+    assert (stack.condition.created, stack.condition.overdue) == (since, True)
+    stack.rotate("p2")
+    assert not stack.condition.overdue
+
+
+def test_the_oldest_task_with_the_value_dates_it():
+    def template(*variables):
+        return {"ContainerSpec": {"Env": list(variables)}}
+
+    spec = {"Name": "web", "TaskTemplate": template("A=1", "B=2", "C=3")}
+    tasks = [
+        {"ServiceID": "1", "CreatedAt": timestamp(100), "Spec": template("A=1", "B=0")},
+        {"ServiceID": "1", "CreatedAt": timestamp(200), "Spec": template("A=1", "B=2")},
+    ]
+    times = first_seen_times([{"ID": "1", "UpdatedAt": timestamp(300), "Spec": spec}], tasks)
+    assert [times[Variable("web", *each)] for each in ("A1", "B2", "C3")] == [100, 200, 300]
+
+
+def test_a_record_of_the_first_format_opens():
+    digest = variable_digest("KEY", "p1")
+    stored = f'[["web", "KEY", "{digest}", 5.0]]'
+    assert read_variable_records(stored) == (VariableRecord("web", "KEY", digest, 5.0),)
