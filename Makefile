@@ -11,25 +11,26 @@ PACKAGES := PYTHON=$(PYTHON) sh tests/support/packages.sh
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.python
 # Tests mostly wait for servers, so seven processes keep two processors busy. Each takes the next test
-# when it is free.
-PYTEST := $(BIN)/python -m pytest -n 7 --maxschedchunk 1
-# `house` runs these: the checks of the code, and the unit tests of the core, with branch coverage. What
-# operators are told of their commands, and what the status shows, is decided there, too. Measuring more than
-# doubles their time, so `make test` leaves them to `house` only with COVERAGE=yes, as in CI.
+# when it is free, and the longest tests, which come first, go to different processes.
+PYTEST := $(BIN)/python -m pytest -n 7 --dist loadgroup
+# The unit tests that must cover the core's branches. What operators are told of their commands, and what the
+# status shows, is decided there, too.
 CORE := tests/unit/decide tests/unit/model tests/unit/guard tests/unit/operate/test_requests.py \
 	tests/unit/operate/test_from_vault.py tests/unit/operate/test_approve_restarts.py \
 	tests/unit/report/status tests/unit/report/terminal tests/unit/report/test_hand_made.py
-HOUSE := tests/house $(CORE)
 # What a plain `pytest` selects. An option -m replaces the one in pyproject.toml, so it repeats this.
 SHORT := not acceptance and not engines and not delivery and not backends
 # The tests of `make test` that need no server. tests/selections.py sets the marks.
 EVERYDAY := $(SHORT) and not servers and not simulation and not weekly
+# SHARE=3/7 runs the third of seven shares of test-simulations, test-servers or test-delivery.
+SHARE ?=
+IN_SHARE := $(addprefix --share=,$(SHARE))
 
 # Let Python write bytecode even if the caller forbids it: hundreds of processes import the same modules.
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-features everyday-tests test-simulations test-servers test-weekly unit lint types types-macos contracts house test-models test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install may-install tag-is-version release clean
+.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-features everyday-tests test-simulations test-servers test-weekly times lint types types-macos contracts test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install may-install tag-is-version release clean
 
 # Prints a title, and then the description of each of some targets.
 group = printf '\n%s\n' '$(1)'; for target in $(2); do \
@@ -38,9 +39,9 @@ group = printf '\n%s\n' '$(1)'; for target in $(2); do \
 help:
 	@$(call group,Every day,quick test docs)
 	@$(call group,Try the bridge,demo demo-in-docker playground)
-	@$(call group,One check at a time,lint types types-macos contracts unit house)
-	@$(call group,Further tests of each commit,test-simulations test-models test-servers test-delivery test-guard test-vault)
-	@$(call group,Long tests and measurements,test-weekly test-backends test-engines test-machines long-servers long-models days mutants acceptance chaos bench)
+	@$(call group,One check at a time,lint types types-macos contracts)
+	@$(call group,Further tests of each commit,test-simulations test-servers test-delivery test-guard test-vault)
+	@$(call group,Long tests and measurements,test-weekly test-backends test-engines test-machines long-servers long-models days mutants times acceptance chaos bench)
 	@$(call group,Build and release,image install release docs-site docs-picture)
 	@$(call group,This clone,setup lock clean)
 
@@ -74,41 +75,54 @@ demo-in-docker: ## Watch the demo in one throw-away privileged container; needs 
 quick: $(STAMP) ## Run linters, type checks and the fast unit tests; about a minute
 	@$(MAKE) --no-print-directory --jobs=3 types quick-tests lint contracts
 
+# Without the tests that run Docker's command line, this needs no system package.
 quick-tests: $(STAMP)
-	$(BIN)/python -m pytest -q -n auto tests/unit -m "$(SHORT) and not slow and not simulation"
+	$(BIN)/python -m pytest -q -n auto tests/unit --ignore tests/unit/config/test_docker_context.py -m "$(EVERYDAY)"
 
 skip-notice:
 	@why=$$(sh tests/support/engine_probe.sh) || [ -n "$$BRIDGE_TEST_DOCKER_HOST" ] || printf '%s\n' \
 		"The tests on a real swarm, which cover most main features, will be skipped: $$why." \
 		"Linters, types and unit tests still run. For the rest, run this as root on Linux."
 
-test: skip-notice needs-test ## Run that, the slower unit tests, chosen simulations, and each main feature once on real servers; under five minutes
+test: skip-notice needs-test ## Run that, the other fast tests, and each main feature once on real servers; about two minutes
 	@$(MAKE) --no-print-directory --jobs=2 lint contracts
-	@$(MAKE) --no-print-directory --jobs=4 main-features everyday-tests types $(if $(COVERAGE),house)
+	@$(MAKE) --no-print-directory --jobs=3 main-features everyday-tests types
 	@echo "All parts of make test have passed."
 
 # Each process collects all tests that it is given, so these two get only their own files.
 main-features: needs-test
-	$(PYTEST) -q -n 4 -m main_feature $$($(BIN)/python -m tests.selections)
+	$(PYTEST) -q --randomly-dont-reorganize -m main_feature $$($(BIN)/python -m tests.selections)
 
 # These never wait, so they take the processor time that the servers leave.
 everyday-tests: needs-test
-	nice $(BIN)/python -m pytest -q -n auto --dist worksteal -m "$(EVERYDAY)" \
-		$(addprefix --ignore ,tests/integration tests/contract tests/model $(if $(COVERAGE),$(HOUSE)))
+	nice $(BIN)/python -m pytest -q -n auto --dist worksteal -m "$(EVERYDAY)" $(WITHOUT_SERVERS)
 
-test-simulations: $(STAMP) ## Run the simulations among the unit tests that `make test` leaves out
-	$(PYTEST) -n auto tests/unit -m "$(SHORT) and simulation and not weekly"
+WITHOUT_SERVERS := $(addprefix --ignore ,tests/integration tests/contract tests/model)
+# tests/house checks the code as a linter does, so it stays in `make test` whatever it takes.
+TESTS ?=
+times: needs-test ## Measure the tests without servers, or the files and folders in TESTS, and record the slow ones in tests/slow.txt
+	$(BIN)/python -m pytest -p tests.times -p no:randomly -qq -rfE -n auto --dist loadfile -m "$(SHORT) and not servers" \
+		$(WITHOUT_SERVERS) --ignore tests/house $(TESTS)
+
+SIMULATIONS := $(PYTEST) -n auto --ignore tests/integration --ignore tests/contract -m "$(SHORT) and simulation and not weekly"
+test-simulations: needs-test ## Run the slow tests without servers: invariants, ordinary days and unit tests; check the core's branch coverage
+ifneq ($(SHARE),)
+	$(SIMULATIONS) $(IN_SHARE)
+else
+	$(SIMULATIONS) $(addprefix --ignore ,$(CORE))
+	@$(BIN)/coverage erase
+	$(BIN)/coverage run -m pytest -n auto --dist worksteal $(CORE) -m "$(SHORT) and not weekly"
+	@$(BIN)/coverage combine --quiet
+	@$(BIN)/python -m tests.house.branches
+endif
 
 test-servers: needs-clocks ## Run further tests of the bridge and its commands on real servers
-	$(PYTEST) --ignore tests/unit --ignore tests/model --ignore tests/days -m "$(SHORT) and servers and not main_feature and not weekly"
+	$(PYTEST) $(IN_SHARE) --ignore tests/unit --ignore tests/model --ignore tests/days -m "$(SHORT) and servers and not main_feature and not weekly"
 
 test-weekly: needs-delivery recipe-tools ## Run the further cases in tests/weekly.txt, which CI leaves to its weekly run
 	$(PYTEST) -m "weekly and $(SHORT) and not simulation"
 	$(PYTEST) -m "weekly and delivery and not acceptance"
 	$(PYTEST) -n auto -m "weekly and $(SHORT) and simulation"
-
-unit: needs-unit ## Run all unit tests
-	$(BIN)/python -m pytest -n auto tests/unit
 
 lint: $(STAMP) ## Run the linters for code and documents
 	$(BIN)/ruff check
@@ -124,18 +138,8 @@ types-macos: $(STAMP) ## Check that the code uses nothing unguarded that only Li
 contracts: $(STAMP) ## Check which layer imports which
 	$(BIN)/lint-imports
 
-house: needs-house ## Check the complexity of the code, and the branch coverage of the core
-	$(BIN)/python -m pytest -q tests/house
-	@$(BIN)/coverage erase
-	nice $(BIN)/coverage run -m pytest -q -n auto --dist worksteal $(CORE) -m "$(EVERYDAY)"
-	@$(BIN)/coverage combine --quiet
-	@$(BIN)/python -m tests.house.branches
-
-test-models: $(STAMP) ## Check the invariants and the other ordinary days on fake servers
-	$(PYTEST) -n auto tests/model tests/days -m "$(SHORT) and simulation and not weekly"
-
 test-delivery: needs-delivery recipe-tools ## Run the commands of the documents, the image and its stack, the status page, evidence, other ways to run, longer scenarios
-	$(PYTEST) -m "delivery and not acceptance and not main_feature and not weekly"
+	$(PYTEST) $(IN_SHARE) -m "delivery and not acceptance and not main_feature and not weekly"
 
 ON_GUARD ?= tests/integration/test_rotation.py \
 	tests/integration/test_failure.py::test_failed_takeover_rolls_back_to_the_hand_made_secret \

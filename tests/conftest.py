@@ -2,6 +2,7 @@
 
 import gc
 import os
+import re
 import tempfile
 from collections import Counter
 from collections.abc import Callable, Generator, Iterator
@@ -19,7 +20,7 @@ except ModuleNotFoundError:
         " Or run `make quick`, which installs them in .venv."
     ) from None
 
-from tests.selections import marks_of
+from tests.selections import marks_of, share_of
 from tests.support.database import Database
 from tests.support.exchange import ExchangeableSwarm
 from tests.support.isolation import forget_host_settings
@@ -63,6 +64,17 @@ _LONGEST_FIRST = (
 )
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--share", type=_share, help="such as 3/7: run only the third of seven shares")
+
+
+def _share(text: str) -> tuple[int, int]:
+    match = re.fullmatch(r"(\d+)/(\d+)", text)
+    if not (match and 1 <= int(match[1]) <= int(match[2])):
+        raise pytest.UsageError(f"There is no share {text!r}. Write 3/7 for the third of seven.")
+    return int(match[1]), int(match[2])
+
+
 def pytest_itemcollected(item: pytest.Function) -> None:
     """Add the marks by which the targets of `make` select."""
     for mark in marks_of(item):
@@ -70,12 +82,17 @@ def pytest_itemcollected(item: pytest.Function) -> None:
 
 
 @pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Run the short tests last, so that no process is left alone with a long one at the end.
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Keep any share of the selected tests, and run the short ones last.
 
-    Within a folder the shuffled order is kept. The batches of the models follow the tests on real
-    servers: they never block, so they use the processors while the last server tests wait.
+    Then no process is left alone with a long one at the end. Within a folder the shuffled order is
+    kept. The batches of the models follow the tests on real servers: they never block, so they use
+    the processors while the last server tests wait.
     """
+    if config.option.share:
+        share = share_of([item.nodeid for item in items], *config.option.share)
+        config.hook.pytest_deselected(items=[item for item in items if item.nodeid not in share])
+        items[:] = [item for item in items if item.nodeid in share]
 
     def rank(item: pytest.Item) -> int:
         folder = item.path.relative_to(_TESTS).parts[0]

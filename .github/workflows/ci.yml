@@ -17,5 +17,6 @@ jobs:
   test:
     uses: ./.github/workflows/stages.yml
     with:
-      stages: '["test", "chaos", "servers", "delivery", "models", "guard", "vault", "macos"]'
+      # A named stage runs in full, so no test waits for its turn here.
+      stages: '["test", "chaos", "servers", "delivery", "simulations", "guard", "vault", "macos"]'
       minutes: 60

@@ -1,7 +1,7 @@
 """Checks the branch coverage of the core by its unit tests.
 
-``make house`` runs this after them. It counts branches rather than lines: a condition that no test
-takes both ways is an untested rule, even if all its lines run.
+``make test-simulations`` runs this after them. It counts branches rather than lines: a condition
+that no test takes both ways is an untested rule, even if all its lines run.
 """
 
 import json

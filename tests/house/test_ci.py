@@ -15,12 +15,12 @@ from tests.house.source import ROOT
 
 _MAKE = """\
 #!/bin/sh
-echo "$1 $BRIDGE_MODEL_SEED" >>calls
+echo "$1 $BRIDGE_MODEL_SEED $SHARE" >>calls
 echo "output of $1 with $PYTEST_ADDOPTS"
 [ "$CI" = true ] && [ "$1" != "$FAILING" ]
 """
-BEFORE_MODELS = ["test", "chaos"]
-BESIDE_MODELS = ["test-servers", "test-delivery", "test-guard", "test-vault", "types-macos"]
+BEFORE_SIMULATIONS = ["test", "chaos"]
+BESIDE_SIMULATIONS = ["test-servers", "test-delivery", "test-guard", "test-vault", "types-macos"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +29,7 @@ class Run:
     output: str
     targets: list[str]
     seeds: list[str]
+    shares: set[str]
 
 
 @pytest.fixture
@@ -49,9 +50,10 @@ def ci(tmp_path: Path):
             check=False,
         )
         lines = [line.split(" ") for line in calls.read_text().splitlines()]
-        targets = [target for target, _ in lines]
-        seeds = [seed for _, seed in lines if seed]
-        return Run(result.returncode, result.stdout + result.stderr, targets, seeds)
+        targets = [target for target, _, _ in lines]
+        seeds = [seed for _, seed, _ in lines if seed]
+        shares = {share for _, _, share in lines}
+        return Run(result.returncode, result.stdout + result.stderr, targets, seeds, shares)
 
     return run
 
@@ -61,19 +63,20 @@ def _listed(ci) -> list[list[str]]:
     return [line.partition(":")[2].split() for line in ci("--list").output.splitlines()]
 
 
-def test_without_arguments_it_runs_the_stages_of_a_commit(ci) -> None:
-    run = ci()
+@pytest.mark.parametrize("arguments", [(), ("--all",)])
+def test_a_whole_run_has_the_stages_of_a_commit(ci, arguments) -> None:
+    run = ci(*arguments)
     assert (run.code, run.seeds) == (0, [])
     assert sorted(run.targets) == sorted(ci(*_listed(ci)[0]).targets)
-    run.targets.remove("test-models")
-    assert run.targets == BEFORE_MODELS + BESIDE_MODELS
+    run.targets.remove("test-simulations")
+    assert run.targets == BEFORE_SIMULATIONS + BESIDE_SIMULATIONS
 
 
-@pytest.mark.parametrize("target", [*BEFORE_MODELS, "test-models", *BESIDE_MODELS])
+@pytest.mark.parametrize("target", [*BEFORE_SIMULATIONS, "test-simulations", *BESIDE_SIMULATIONS])
 def test_any_failure_fails_the_whole_run(ci, target: str) -> None:
     run = ci(FAILING=target)
     assert run.code == 1
-    assert ("output of test-models" in run.output) == (target not in BEFORE_MODELS)
+    assert ("output of test-simulations" in run.output) == (target not in BEFORE_SIMULATIONS)
 
 
 def test_named_stages_run_in_their_order_until_one_fails(ci) -> None:
@@ -87,7 +90,7 @@ def test_each_stage_prints_its_time_even_if_it_fails(ci) -> None:
     assert stages == [("guard", "0"), ("servers", "1")]
 
 
-@pytest.mark.parametrize("stage", ["test", "models"])
+@pytest.mark.parametrize("stage", ["test", "simulations"])
 def test_the_callers_options_reach_pytest_last(ci, stage: str) -> None:
     output = ci(stage, PYTEST_ADDOPTS="--durations=9").output
     assert re.search(r"output of .* --randomly-seed=\d+ --durations=9\n", output)
@@ -104,6 +107,35 @@ def test_the_order_of_the_tests_comes_from_the_commit_and_is_printed(ci, tmp_pat
             assert printed == used
             seeds.append(used)
     assert seeds[0] == seeds[1] != seeds[2] == seeds[3]
+
+
+def test_the_commit_draws_a_printed_share_and_each_share_has_its_turn(ci, tmp_path: Path) -> None:
+    (tmp_path / "git").write_text("#!/bin/sh\necho $COMMIT")
+    (tmp_path / "git").chmod(0o755)
+    count = int(ci(COMMIT="0").shares.pop().partition("/")[2])
+    shares = set()
+    for number in range(count):
+        commit = f"{0xABCDEF0 + number:x}{'f' * 33}"
+        run = ci(COMMIT=commit)
+        (share,) = run.shares
+        assert f"Stage servers runs as: SHARE={share} " in run.output
+        assert ci(COMMIT=commit).shares == {share}
+        shares.add(share)
+    assert shares == {f"{number + 1}/{count}" for number in range(count)}
+
+
+@pytest.mark.parametrize(
+    ("arguments", "chosen", "used"),
+    [
+        ((), "2/3", "2/3"),
+        (("servers",), "2/3", "2/3"),
+        (("servers",), "", ""),
+        (("--all",), "", ""),
+        (("--all",), "2/3", ""),
+    ],
+)
+def test_a_share_can_be_repeated_or_left_out(ci, arguments, chosen, used) -> None:
+    assert ci(*arguments, SHARE=chosen).shares == {used}
 
 
 @pytest.mark.parametrize("name", ["gaurd", "", "test servers", "--help"])

@@ -33,6 +33,20 @@ def test_each_described_target_is_in_one_group():
     assert listed[:2] == ["quick", "test"]
 
 
+@pytest.mark.parametrize("target", ["test-simulations", "test-servers", "test-delivery"])
+def test_a_further_target_takes_a_share_or_all_of_its_tests(target):
+    assert " --share=2/3" in _make("-n", target, "SHARE=2/3")
+    assert "--share" not in _make("-n", target, "SHARE=")
+
+
+def test_make_test_has_no_shares():
+    assert "--share" not in _make("-n", "main-features", "everyday-tests", "SHARE=2/3")
+
+
+def test_all_simulations_together_check_the_coverage_of_the_core():
+    assert "tests.house.branches" in _make("-n", "test-simulations", "SHARE=")
+
+
 def test_make_passes_on_the_parts():
     assert "-m tests.bench scale rest\n" in _make("-n", "bench", "PARTS=scale rest")
 

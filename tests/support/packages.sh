@@ -87,8 +87,6 @@ list_missing() {
 	case $list in
 	python) ;;
 	demo | playground) [ -n "${DOCKER_HOST:-}" ] || { engine; postgres; } ;;
-	unit) need docker docker-cli; need setpriv util-linux ;;
-	house) need git git ;;
 	test) servers; need git git ;;
 	servers) servers ;;
 	clocks) servers; need faketime faketime ;;
