@@ -41,6 +41,15 @@ MAIN_PAGES = (
 )
 """The tests that follow the README and "Move in". They belong to every share."""
 
+KEPT_CASES = (
+    "::test_between_deploys_a_good_version_is_not_blamed_for_another_secrets_bad_one",
+    "::test_a_case_keeps_the_promises[2-tasks,3-attempts,check-10-5-3,one-probe,wrong]",
+    "::test_after_a_proof_an_outage_of_the_database_spares_most_services[200-down0]",
+    "::test_a_correction_waits_for_the_field_of_its_write_that_is_still_rolled_back",
+    "::test_a_good_version_that_swarm_rolls_back_in_an_outage_comes_again",
+)
+"""Slow cases that stay in `make test`: each is the cheapest to catch a fault of `make mutants`."""
+
 
 class Selection:
     """The tests that a file lists; ``weekly.txt`` explains the lines.
@@ -81,7 +90,7 @@ def marks_of(test: pytest.Function) -> Iterator[str]:
     # The fixtures of all servers use `run_directory`. Tests in these folders also start their own.
     if "run_directory" in test.fixturenames or folder in ("contract", "integration"):
         yield "servers"
-    elif folder == "model" or test.nodeid in SLOW:
+    elif folder == "model" or (test.nodeid in SLOW and not test.nodeid.endswith(KEPT_CASES)):
         yield "simulation"
 
 
