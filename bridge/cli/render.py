@@ -55,7 +55,8 @@ def render(
     """Print the current Docker secrets' names for `docker stack deploy`.
 
     It prints an override file for the last -c, or variables for `name: x_v${X_VERSION:?}`. It needs
-    only the swarm. Secrets without any version yet are left out, and the exit code is then 3.
+    only the swarm. It names no version that the bridge holds back from a service under that key.
+    Secrets without a version that may be deployed are left out, and the exit code is then 3.
 
     Given the stack's files, it writes the override under the keys that they use. Otherwise the keys
     are the secrets' names and their `stack_keys`. A key that names an alias is left alone.

@@ -36,13 +36,13 @@ def print_current_secret_names(
     by_instance: dict[str, CurrentNames] = {}
     known_keys: set[str] = set()
     for desired, view in _read_instances(options, instance):
-        names = current_names(desired, view)
         if by_keys:
             keys = _secret_names_by_stack_key(stack, desired, view)
             known_keys.update(key for key, name in keys.items() if name)
-            names = _drop_and_report_alias_keys(
-                names.by_stack_key(keys), stack, keys, desired, view
-            )
+            aliases = _report_alias_keys(stack, keys, desired, view)
+            names = current_names(desired, view, keys, stack=stack, alias_keys=aliases)
+        else:
+            names = current_names(desired, view)
         _warn_of_unfinished_rollouts(names, view)
         by_instance[desired.instance] = names
     names = merge_names(by_instance)
@@ -73,7 +73,7 @@ def _read_instances(options: Options, instance: str) -> list[tuple[Desired, Swar
     configuration = options.load(swarm_only=True)
     configured, docker = configuration.desired, configuration.settings.docker
     with closing(Swarm(docker)) as swarm:
-        view = read_swarm_view(swarm, configured.instance, time.time())
+        view = read_swarm_view(swarm, configured.instance, time.time(), rollout=configured.rollout)
         if (configured.secrets or configured.trees) and instance in ("", configured.instance):
             return [(with_mirrored_tree_secrets(configured, view), view)]
         if options.has_config_file and not instance:
@@ -88,10 +88,9 @@ def _read_instances(options: Options, instance: str) -> list[tuple[Desired, Swar
         return instances
 
 
-def _drop_and_report_alias_keys(
-    names: CurrentNames, stack: Stack, keys: dict[str, str], desired: Desired, view: SwarmView
-) -> CurrentNames:
-
+def _report_alias_keys(
+    stack: Stack, keys: dict[str, str], desired: Desired, view: SwarmView
+) -> list[str]:
     aliases = stack_keys_naming_aliases(stack, keys, desired, view)
     if stack.services and aliases:
         say(f"Left alone, since they name an alias: {', '.join(aliases)}", err=True)
@@ -102,8 +101,7 @@ def _drop_and_report_alias_keys(
             " there, or an alias under another key, use `vault-bridge render COMPOSE_FILE`.",
             err=True,
         )
-    current = {key: version for key, version in names.current.items() if key not in aliases}
-    return CurrentNames(current, names.absent)  # an alias without a version is still absent
+    return aliases
 
 
 def _warn_of_unfinished_rollouts(names: CurrentNames, view: SwarmView) -> None:
@@ -117,8 +115,8 @@ def _warn_of_unfinished_rollouts(names: CurrentNames, view: SwarmView) -> None:
     }
     if pending:
         say(
-            f"Not rolled out yet: {', '.join(sorted(pending))}. A deploy applies that at once,"
-            " regardless of pauses, approvals, waves and windows; see `vault-bridge status`.",
+            f"Not rolled out yet: {', '.join(sorted(pending))}. A deploy applies that at once;"
+            " see `vault-bridge status`.",
             err=True,
         )
 

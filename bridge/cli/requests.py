@@ -496,7 +496,7 @@ def approve(
 
     With NAME and neither option, it also accepts a value that is held as `ContentDamaged`, or
     whose `precheck` gets no answer. Once the version waits for no other approval, it restarts the
-    services held as `RestartUnsafe`.
+    services held as `RestartUnsafe`, except those that would lose data.
     """
     return operator.approve(name, reason, all_waves=all_waves, outside_windows=outside_windows)
 

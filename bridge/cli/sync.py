@@ -68,7 +68,8 @@ def sync(
     With names, it waits for those secrets alone, and only they and the holds of the whole instance
     decide the exit code. If it leads, it still finishes the rollouts of the others. Once a secret's
     alias exists, a hold that waits for an operator is printed, and does not fail the command: the
-    deploy that follows may be its cure.
+    deploy that follows may be its cure. It does fail it if that deploy would take a cluster's
+    majority away.
     """
     if file and apply_fields:
         raise click.UsageError("--plan and --apply-fields exclude each other")
@@ -119,7 +120,7 @@ def _exit_code(plan: Plan, configuration: Configuration, names: tuple[str, ...])
         return code
     desired = configuration.desired
     with closing(Swarm(configuration.settings.docker)) as swarm:
-        view = read_swarm_view(swarm, desired.instance, time.time())
+        view = read_swarm_view(swarm, desired.instance, time.time(), rollout=desired.rollout)
     selection = SecretSelection(desired, names)
     return sync_exit_code(selection.without_holds_that_leave_deploys_safe(plan, view))
 

@@ -277,6 +277,7 @@ def _build_desired_state(
             guesses_workers=rollout.guess_workers,
             scales_finished_jobs=rollout.on_finished_job == "scale_to_zero",
             services=service_rules(listed_keys, rollout.services),
+            shared_folders=tuple(rollout.shared_folders),
             windows=tuple(Window.read(window.allow, window.tz) for window in rollout.windows),
         ),
         retain=Retain(document.retain.versions, document.retain.min_age),

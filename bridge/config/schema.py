@@ -33,6 +33,7 @@ from bridge.keys.values import (
     MaxAge,
     Mode,
     Name,
+    NodeFolder,
     Policy,
     PollInterval,
     ProxyUrl,
@@ -407,6 +408,9 @@ class Rollout(Model):
     """
     services: dict[ServicePattern, RolloutServiceKeys] = {}
     """Settings of services, by name or pattern. For each key, the first match applies."""
+    shared_folders: list[NodeFolder] = []
+    """Folders that have the same files on all nodes, as in `[/mnt/nfs]`. A task with a writable
+    mount in such a folder may move to another node."""
     canary: list[ServicePattern] = []
     """Services that get a new version first, by name or pattern, as in `shop_*`. The others follow
     once the version is good there."""

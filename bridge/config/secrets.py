@@ -59,8 +59,8 @@ class RolloutServiceKeys(ServiceKeys):
     """How the bridge treats the services that a name or pattern matches."""
 
     restart: Literal["safe"] | None = None
-    """With `safe`, the service is updated although its spec suggests that a restart may harm it.
-    Default: such a service is held as `RestartUnsafe`.
+    """With `safe`, the service is updated although its spec suggests that a restart may harm it,
+    and takes no turns with services of its image. Default: it is held as `RestartUnsafe`.
     """
 
 

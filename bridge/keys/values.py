@@ -6,6 +6,7 @@ quotes the input.
 
 import re
 from functools import partial
+from posixpath import normpath
 from typing import Annotated, Any, Self
 
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
@@ -53,6 +54,13 @@ def _matching(pattern: str, rule: str) -> AfterValidator:
         return value
 
     return AfterValidator(validate)
+
+
+def _parse_node_folder(value: str) -> str:
+    folder = normpath("/" + value.lstrip("/"))
+    if not value.startswith("/") or folder == "/" or "*" in value:
+        raise ValueError("the absolute path of a folder on the nodes is needed, as in /mnt/nfs")
+    return folder
 
 
 def _parse_duration_or_word(word: str, shortest: str, value: object) -> float | str:
@@ -236,6 +244,7 @@ ServiceName = Annotated[
 ServicePattern = Annotated[
     str, _matching(r"[\w.*?\[\]!-]+", "the name of a service is needed, or a pattern as in shop_*")
 ]
+NodeFolder = Annotated[str, AfterValidator(_parse_node_folder)]
 VaultPath = Annotated[str, AfterValidator(vault_path)]
 VaultFolder = Annotated[str, AfterValidator(_parse_vault_folder)]
 AuthMount = Annotated[str, AfterValidator(_parse_auth_mount)]

@@ -21,7 +21,14 @@ from bridge.decide.commands.requested_version import (
 )
 from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.decide.inputs.trees import tree_that_provides_secret
-from bridge.decide.services.restart_harm import services_awaiting_restart
+from bridge.decide.services.restart_harm import (
+    KEEPS_FIRST_VALUE,
+    Harm,
+    describe_harms,
+    services_awaiting_restart,
+    steps_that_prevent_harms,
+    would_lose_data,
+)
 from bridge.decide.versions.approvals import (
     damage_awaiting_approval,
     failed_precheck,
@@ -522,6 +529,7 @@ class Operator:
         held, restarts = self._services_awaiting_restart(name, view, fresh, is_plain=is_plain)
         if is_plain and not (is_for_damage or restarts):
             self._refuse_if_held_with_other_secret(name, view)
+            self._refuse_if_restart_loses_data(held)
             self._require_waves_or_windows(name, all_waves=False, outside_windows=False)
         terms = Approval(
             version=0,
@@ -557,7 +565,7 @@ class Operator:
             for n, approval in approvals.items()
         ]
         if held:
-            lines.append(_restart_message(name, approvals[name], held, self._spelling))
+            lines += _restart_messages(name, approvals[name], held, self._spelling)
         self.expected += [
             ExpectedVersion(secret=n, version=approval.version, created=approval.created)
             for n, approval in approvals.items()
@@ -578,6 +586,16 @@ class Operator:
                 hint=f"run {self._spelling.command('approve', database.secret)}",
             )
 
+    def _refuse_if_restart_loses_data(self, held: Mapping[str, Sequence[Harm]]) -> None:
+        if self._desired.max_services is not None:
+            return  # the approval may be for that limit
+        for service, harms in held.items():
+            if would_lose_data(harms):
+                raise RequestRefused(
+                    f"no approval restarts {service}, since {describe_harms(service, harms)}",
+                    hint=steps_that_prevent_harms(service, harms)[0].text,
+                )
+
     def _approves_damage(self, name: str, view: SwarmView, fresh: VaultReadAnswer) -> bool:
         """Return whether a plain approval can only be for a value that is damaged, or no pair.
 
@@ -595,7 +613,7 @@ class Operator:
 
     def _services_awaiting_restart(
         self, name: str, view: SwarmView, fresh: VaultReadAnswer, *, is_plain: bool
-    ) -> tuple[list[str], bool]:
+    ) -> tuple[dict[str, list[Harm]], bool]:
         """Return the services that a restart may harm, and whether this request approves that.
 
         It does only if it can mean nothing else. So an operator who answers `ContentDamaged` or
@@ -603,13 +621,15 @@ class Operator:
         """
         secret = self._secret_named(name, view)
         if secret is None:
-            return [], False
+            return {}, False
         versions = self._versions_of_secret(view, name)
         is_unmirrored = self._may_have_damaged_version(name, view, fresh)
         newest = None if is_unmirrored else version_to_approve(versions)
         held = services_awaiting_restart(secret, newest, self._desired, view)
         awaits_other = damage_awaiting_approval(name, view) or failed_precheck(name, view)
-        if not (held and is_plain) or awaits_other:
+        # The approval of a database's value frees its clients, even if the database stays held.
+        helps = any(KEEPS_FIRST_VALUE in h or not would_lose_data(h) for h in held.values())
+        if not (helps and is_plain) or awaits_other:
             return held, False
         if newest and would_break_pair(newest, view):
             return held, False
@@ -1045,13 +1065,21 @@ def _approval_message(
     return f"{line}."
 
 
-def _restart_message(
-    name: str, approval: Approval, services: Sequence[str], spelling: RequestChannel
-) -> str:
-    names = ", ".join(services)
-    if approval.restarts:
-        return f"That ends the hold of {names}, although a restart may do harm."
-    return f"A restart may harm {names}. That needs a further {spelling.command('approve', name)}."
+def _restart_messages(
+    name: str, approval: Approval, held: Mapping[str, Sequence[Harm]], spelling: RequestChannel
+) -> Iterator[str]:
+    staying = [service for service, harms in held.items() if would_lose_data(harms)]
+    names = ", ".join(service for service in held if service not in staying)
+    if names and approval.restarts:
+        yield f"That ends the hold of {names}, although a restart may do harm."
+    elif names:
+        command = spelling.command("approve", name)
+        yield f"A restart may harm {names}. That needs a further {command}."
+    if staying:
+        yield (
+            f"No approval restarts {', '.join(staying)}, since that could lose data."
+            f" `vault-bridge status {name}` names the cure."
+        )
 
 
 def _require_rotatable(name: str, secret: DesiredSecret | None, *, revoke: bool) -> None:

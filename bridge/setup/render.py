@@ -7,15 +7,12 @@ takes the current one from here, as an override file or as variables.
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from bridge.decide.versions.databases import (
-    DatabaseValue,
-    database_values,
-    databases_against_deploy_of,
-)
-from bridge.decide.versions.withheld import HandoutPurpose, VersionFacts, withholding_cause
+from bridge.decide.commands.rendered_versions import StackKey, versions_for_deploy
+from bridge.decide.versions.withheld import HandoutPurpose, withholding_cause
 from bridge.encode.yaml import dump_compose
 from bridge.errors import BridgeError, Exit
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format
@@ -43,12 +40,6 @@ class CurrentNames:
     current: dict[str, SecretVersion]
     absent: tuple[str, ...]
 
-    def by_stack_key(self, keys: Mapping[str, str]) -> CurrentNames:
-        """Return the secrets of one stack under its keys, given the secret's name for each key."""
-        current = {key: self.current[name] for key, name in keys.items() if name in self.current}
-        needed = set(keys.values())
-        return CurrentNames(current, tuple(name for name in self.absent if name in needed))
-
 
 def merge_names(by_instance: Mapping[str, CurrentNames]) -> CurrentNames:
     """Return the names of several instances as one.
@@ -71,41 +62,51 @@ def merge_names(by_instance: Mapping[str, CurrentNames]) -> CurrentNames:
     return CurrentNames(current, tuple(absent))
 
 
-def current_names(desired: Desired, swarm: SwarmView) -> CurrentNames:
-    """Return each secret's newest version that is not quarantined, retired or withheld."""
+def current_names(
+    desired: Desired,
+    swarm: SwarmView,
+    keys: Mapping[str, str] | None = None,
+    *,
+    stack: Stack | None = None,
+    alias_keys: Collection[str] = (),
+) -> CurrentNames:
+    """Return the Docker secret that the bridge would give the services under each key.
+
+    Args:
+        keys: The secret's name, or ``<secret>_<file>``, by key; by default each under its own name.
+        alias_keys: The keys that name an alias. They are left out, but need a version too.
+    """
+    keys = _secret_names_by_default_stack_key(desired) if keys is None else keys
+    files = {name: (s.name, file) for s in desired.secrets for file, name in s.names.items()}
+    takers = _services_by_key(stack or Stack(), keys, swarm)
+    wanted = {
+        key: StackKey(files[name][0], None if key in alias_keys else takers[key])
+        for key, name in keys.items()
+        if name in files
+    }
+    versions = versions_for_deploy(wanted, desired, swarm)
     current: dict[str, SecretVersion] = {}
-    databases = database_values(desired, swarm)
-    for secret in desired.secrets:
-        if any(unread.may_be_version_of(secret.name) for unread in swarm.unread):
-            continue  # that may be the newest version, and the others outdated
-        versions = swarm.versions_of(desired.instance, secret.name)
-        versions = tuple(
-            version for version in versions if version.identity.source == secret.source
-        )
-        newest = _version_to_deploy(versions, databases.get(secret.source, ()), swarm)
-        for file, name in secret.names.items():
-            if newest and file in newest.available_files:
-                current[name] = replace(
-                    newest, docker_name=_docker_secret_name_in_use(newest, file, swarm)
-                )
-    names = (name for secret in desired.secrets for name in secret.names.values())
-    return CurrentNames(current, tuple(name for name in names if name not in current))
+    absent: list[str] = []
+    for key in wanted:
+        version, (_, file) = versions.get(key), files[keys[key]]
+        if version is None or file not in version.available_files:
+            absent.append(keys[key])
+        elif key not in alias_keys:
+            name = _docker_secret_name_in_use(version, file, swarm)
+            current[key] = replace(version, docker_name=name)
+    return CurrentNames(current, tuple(dict.fromkeys(absent)))
 
 
-def _version_to_deploy(
-    versions: Sequence[SecretVersion], databases: Sequence[DatabaseValue], swarm: SwarmView
-) -> SecretVersion | None:
-    allowed = [version for version in versions if _may_be_deployed(version, versions, swarm)]
-    accepted = [v for v in allowed if not databases_against_deploy_of(v, databases, swarm)]
-    return next(iter(accepted or allowed), None)  # a guess must not leave a stack without a name
-
-
-def _may_be_deployed(
-    version: SecretVersion, versions: Sequence[SecretVersion], swarm: SwarmView
-) -> bool:
-    in_specs = {other.id for other in versions if other.id in swarm.services_by_secret}
-    facts = VersionFacts(all_services_have_it=in_specs == {version.id})
-    return withholding_cause(version, HandoutPurpose.RENDER, facts) is None
+def _services_by_key(stack: Stack, keys: Iterable[str], swarm: SwarmView) -> dict[str, set[str]]:
+    """Return the running services that may take each key. The stack's name may be unknown."""
+    deployed = [s for s in swarm.services if s.stack and stack.name in ("", s.stack)]
+    if not stack.services:
+        return dict.fromkeys(keys, {s.name for s in deployed} if stack.name else set())
+    takers: dict[str, set[str]] = defaultdict(set)
+    for service in deployed:
+        for reference in stack.services.get(service.name.removeprefix(f"{service.stack}_"), ()):
+            takers[reference.key].add(service.name)
+    return takers
 
 
 def _docker_secret_name_in_use(version: SecretVersion, file: str, swarm: SwarmView) -> str:

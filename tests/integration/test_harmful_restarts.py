@@ -76,7 +76,7 @@ def task_ids(lab, service):
     return {task["ID"] for task in lab.swarm.call("GET", "/tasks", filters=filters)}
 
 
-def rotate_and_see_it_held(lab, service, *, with_clients=False):
+def rotate_and_see_it_held(lab, service, *, with_clients=False, may_approve=True):
     """Rotate `key`; return the new value and the message. Only `api` may get that value."""
     before, of_api = task_ids(lab, service), task_ids(lab, "api")
     value = lab.rotate("key")
@@ -91,7 +91,7 @@ def rotate_and_see_it_held(lab, service, *, with_clients=False):
     assert "RestartUnsafe" in lab.cli("sync", lab.name("key"))  # a deploy may follow
     status = " ".join(lab.cli("status", lab.name("key"), code=3).split())
     assert f"rollout.services.{lab.name(service)}.restart: safe" in status
-    assert f"vault-bridge approve {lab.name('key')}" in status
+    assert (f"vault-bridge approve {lab.name('key')}" in status) == may_approve
     return value, status
 
 
@@ -146,7 +146,7 @@ def test_postgresql_is_held_until_a_constraint_keeps_it_with_its_volume(two_node
     start_postgres(lab)
     sql(lab, "create table orders as select generate_series(1, 144)")
 
-    value, status = rotate_and_see_it_held(lab, "db")
+    value, status = rotate_and_see_it_held(lab, "db", may_approve=False)
     constraint = f"node.hostname == {node_of(lab, 'db')}"
     assert constraint in status
 
@@ -181,7 +181,7 @@ def test_replicas_that_each_have_a_volume_are_held_with_start_first(two_node_lab
     update(lab, "db", "--replicas=2")
     lab.swarm.wait_running(lab.name("db"), 2)
     assert len({task["NodeID"] for task in lab.swarm.tasks(lab.name("db"))}) == 2
-    assert "start-first" in rotate_and_see_it_held(lab, "db")[1]
+    assert "start-first" in rotate_and_see_it_held(lab, "db", may_approve=False)[1]
 
 
 @pytest.mark.acceptance

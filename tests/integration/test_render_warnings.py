@@ -3,7 +3,7 @@
 from bridge.model.swarm.service import STACK_LABEL
 
 
-def test_render_names_assumed_keys_and_held_versions(lab):
+def test_render_names_assumed_keys_and_no_held_version(lab):
     lab.secret("db", {})
     lab.rotate("db")
     lab.sync()
@@ -18,5 +18,5 @@ def test_render_names_assumed_keys_and_held_versions(lab):
     lab.cli("pause")
     lab.rotate("db")
     lab.cli("sync", code=3)
-    held = lab.run("render", "--env").stderr
-    assert ("render COMPOSE_FILE" in assumed, lab.name("db_v2") in held) == (True, True)
+    assert "render COMPOSE_FILE" in assumed
+    assert lab.cli("render", "--env").endswith("_VERSION=1\n")

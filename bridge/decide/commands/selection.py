@@ -11,7 +11,8 @@ from bridge.decide.credentials.revoke import MAX_WAIT_FOR_EXPIRY
 from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.inputs.trees import expand_trees, is_about_empty_tree
-from bridge.model.configuration.desired import Desired
+from bridge.decide.services.clusters import is_due_back_on_alias, members_lost_together
+from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.cycle.actions import CreateSecret, affected_names
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import Plan
@@ -128,19 +129,17 @@ class SecretSelection:
         """Return the plan without the holds that wait for an operator, where the aliases exist.
 
         Pipelines run `sync NAME` before a deploy, and that deploy may be the cure. A fault in Vault
-        or in the value stays, since no deploy mends it.
+        or in the value stays, since no deploy mends it. So does any hold while that deploy would
+        take a cluster's majority away, by returning its members to the alias.
         """
         desired = resolve_without_vault(self.desired, swarm)
         # A name that is not known yet may be that of a new field, which has no alias.
         called = set(map(desired.secret_called, desired.with_fields_for_paths(self.names)))
         if not called <= {secret.name for secret in desired.secrets}:
             return plan
-        aliased = set()
-        for secret in desired.secrets:
-            aliases = swarm.aliases_of(desired.instance, secret.name)
-            present = {(a.file, a.name) for a in aliases if a.version_id in swarm.version_by_id}
-            if secret.aliases and present.issuperset(secret.aliases):
-                aliased.add(secret.name)
+        aliased = {
+            s.name for s in desired.secrets if _are_aliases_safe_to_deploy(s, desired, swarm)
+        }
         operators = (Owner.BRIDGE, Owner.SERVICE)
         holds = (h for h in plan.holds if not (h.secret in aliased and h.reason.owner in operators))
         return replace(plan, holds=tuple(holds))
@@ -165,6 +164,18 @@ class SecretSelection:
         """Yield the trees that could provide a name, and its spelling in the hold for a clash."""
         yield from (tree.name for tree in self.desired.trees if tree.could_produce_name(name))
         yield from (h.secret for h in plan.holds if h.refused and h.secret.lower() == name.lower())
+
+
+def _are_aliases_safe_to_deploy(secret: DesiredSecret, desired: Desired, swarm: SwarmView) -> bool:
+    aliases = swarm.aliases_of(desired.instance, secret.name)
+    present = {(a.file, a.name) for a in aliases if a.version_id in swarm.version_by_id}
+    if not (secret.aliases and present.issuperset(secret.aliases)):
+        return False
+    versions = swarm.versions_of(desired.instance, secret.name)
+    users = (s for version in versions for s in swarm.services_by_secret.get(version.id, ()))
+    off_alias = (s for s in users if s.docker_ids.isdisjoint(alias.id for alias in aliases))
+    returning = [service for service in off_alias if is_due_back_on_alias(service, versions)]
+    return not members_lost_together(returning, desired, swarm)
 
 
 def _has_rollout_in_progress(plan: Plan, conditions: Collection[Condition]) -> bool:

@@ -81,6 +81,7 @@ def forecast_changes(
         max_in_flight=len(world.swarm.services) + 1,
         part_in_flight=0.0,
         starts_with_one=False,
+        members_take_turns=False,
         settle=0.0,
     )
     at_once = replace(desired, rollout=rollout)

@@ -7,7 +7,7 @@ These actions are allowed:
 
 1. The reviewed ones: a Docker secret from the same version, or the same change of secrets on a
    service whose ``Version.Index`` is unchanged.
-2. The rollback of a reviewed rollout that fails.
+2. The rollback of a reviewed rollout that fails, or a member's return to the alias after one.
 3. Those that no service sees: label writes and renewals. The bridge cannot work without them.
 
 Any other change is held (`NotInPlan`), and the rest of the plan goes on (I8). A version written
@@ -163,6 +163,9 @@ def _may_update_service(
     if planned is None:
         return False
     if action.service_id in begun and action.reason == Reason.GOING_BACK:
+        return True
+    keeps_versions = all(swap.to_id in swap.replaces for swap in action.swaps)
+    if action.service_id in begun and action.reason == Reason.ALIAS_SWITCHING and keeps_versions:
         return True
     service = swarm.service_by_id.get(action.service_id)
     index = service.index if service else 0

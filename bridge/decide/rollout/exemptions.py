@@ -43,6 +43,7 @@ class Gate(Enum):
     VAULT_DOWN = auto()  # the lease of the wanted credential cannot be looked up
     STUCK_UPDATE = auto()  # somebody else's update has outlasted `rollout.timeout`
     FAILED_RELEASE = auto()  # somebody's release fails, and tasks of the former one still run
+    MISSING_MEMBER = auto()  # another member of the service's cluster lacks tasks
     BLOCKED = auto()  # the backoff after a rollout whose tasks did not start
     BAKE = auto()  # another secret's rollout has yet to prove itself on the service
     TURN = auto()  # another secret is rolled back first, or its failing version is replaced
@@ -151,6 +152,14 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
         **_LOST_FILES,
         Urgency.ENDED: _is_always_exempt,
         Urgency.LEAKED: _is_always_exempt,
+    },
+    Gate.MISSING_MEMBER: {
+        **_OUTAGE,
+        **_ROLLBACK,
+        **_EXPIRING,
+        **_REPAIRS,
+        **_LOST_FILES,
+        Urgency.ENDED: _is_always_exempt,
     },
     Gate.BLOCKED: {**_ROLLBACK, **_REPAIRS},
     Gate.BAKE: {

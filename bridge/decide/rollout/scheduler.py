@@ -9,8 +9,8 @@ not count towards the limit. A service whose tasks all run the new version gives
 without waiting for Swarm to call the update completed.
 
 With ``start_with_one``, an update of a service that works may also wait although a place is free:
-see ``FirstServices``. So does a service with a writable mount, while another one with its image and
-such a mount is being updated: the two may be members of a cluster, which needs its majority.
+see ``FirstServices``. So does a cluster's member, while another one is being updated: see
+``services/clusters.py``.
 """
 
 from collections import defaultdict
@@ -23,6 +23,8 @@ from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.records import label_writes_before_update
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.jobs import update_to_start_forced_job
+from bridge.decide.rollout.situations.missing_member import is_missing
+from bridge.decide.services.clusters import siblings_of
 from bridge.decide.services.observed import is_bridge_service
 from bridge.decide.services.trials import has_baked_between_deploys
 from bridge.decide.versions.databases import seems_database
@@ -110,7 +112,7 @@ class _Places:
             r.service.id for r in candidates if _counts_towards_max_in_flight_percentage(r)
         ]
         self._limit = context.rollout.max_services_in_flight(len(self.shared_by))
-        self._updating_by_image = _updating_services_by_image(rollouts, self.in_flight)
+        self._restarting_members = _restarting_members(rollouts, self.in_flight)
         self._first_services: FirstServices | None = None
         if context.rollout.starts_with_one:
             self._first_services = FirstServices(rollouts, self.in_flight, unanswered)
@@ -120,9 +122,9 @@ class _Places:
         if _has_no_working_task(rollout) or (rollout.rolls_back and rollout.status.lacks_tasks):
             return ""
         service = rollout.service
-        other = self._updating_by_image.get(service.restart_risks.image, service.name)
-        if other != service.name and not rollout.passes_its_turn:
-            return f"waiting for {other}, which has the same image and a writable mount"
+        for other in siblings_of(service, rollout.context.desired, rollout.context.swarm):
+            if other.id in self._restarting_members and rollout.context.rollout.members_take_turns:
+                return f"waiting for {other.name}, which has the same image and a writable mount"
         if rollout.frees_alias:
             return ""  # all services leave the alias in one cycle
         counted = self._repairs if _is_next_update_a_repair(rollout) else self.in_flight
@@ -141,29 +143,31 @@ class _Places:
         if rollout.service.id in rollout.context.desired.unreviewed:
             return  # the update will be dropped, and must not keep a place for ever (I8)
         self.in_flight.add(rollout.service.id)
-        if image := rollout.service.restart_risks.image:
-            self._updating_by_image[image] = rollout.service.name
+        self._restarting_members.add(rollout.service.id)
         if _is_next_update_a_repair(rollout):
             self._repairs.add(rollout.service.id)
         if self._first_services:
             self._first_services.add_update(rollout)
 
 
-def _updating_services_by_image(
-    rollouts: Iterable[ServiceRollout], in_flight: Collection[str]
-) -> dict[str | None, str]:
-    """Return the name of a service with a writable mount that is being updated, for each image."""
-    names: dict[str | None, str] = {}
-    for rollout in rollouts:
-        service = rollout.service
-        if service.restart_risks.image is None:
-            continue
-        is_updating = service.id in in_flight or rollout.status.in_flight
-        # A database's task runs long before it has caught up with the others, so its bake counts.
-        is_catching_up = rollout.is_in_progress and seems_database(service, rollout.context.swarm)
-        if is_updating or is_catching_up:
-            names[service.restart_risks.image] = service.name
-    return names
+def _restarting_members(rollouts: Iterable[ServiceRollout], in_flight: Collection[str]) -> set[str]:
+    return {rollout.service.id for rollout in rollouts if _is_restarting_member(rollout, in_flight)}
+
+
+def _is_restarting_member(rollout: ServiceRollout, in_flight: Collection[str]) -> bool:
+    """Return whether a service has its turn. For a missing member, a gate says who waits."""
+    service, context = rollout.service, rollout.context
+    if service.restart_risks.image is None or is_missing(service, context):
+        return False
+    if service.id in in_flight or rollout.status.in_flight:
+        return True
+    if rollout.updating and not rollout.status.changes:
+        return True  # a deploy, or its return to the alias
+    if not seems_database(service, context.swarm):
+        return False
+    # A database's task runs long before it has caught up with the others, so its bake counts.
+    started = max((task.state_at for task in rollout.health.running), default=0.0)
+    return rollout.is_in_progress or context.now < started + context.rollout.bake
 
 
 def _is_next_update_a_repair(rollout: ServiceRollout) -> bool:
@@ -380,6 +384,8 @@ def _update_reason(rollout: ServiceRollout) -> tuple[Reason, str]:
 def _reason_to_roll_forward(rollout: ServiceRollout) -> tuple[Reason, str]:
     service_id = rollout.service.id
     moves = [(b.current, b.wanted) for b in rollout.ready if b.wanted and b.wanted != b.current]
+    if not moves and any(binding.returns_to_alias for binding in rollout.ready):
+        return Reason.ALIAS_SWITCHING, "it returns to the alias, so that no deploy restarts it"
     if not moves:
         return Reason.FIELDS_CHANGED, "file fields were changed in the configuration"
     # it returns to a version that it had

@@ -276,7 +276,6 @@ class ServiceRollout(Assessment):
             task has come up and a newer version waits.
         frees_alias: Whether the update takes the service off an alias, in the same cycle as all
             other services, so that the alias can be switched.
-        passes_its_turn: Whether that update does not wait for other services with its image.
         counts_towards_limits: Whether the service counts towards ``max_services``, or is part of
             the total if ``max_in_flight`` is a percentage.
         queue_position: Its sort key among the services that wait only for ``max_in_flight``; None
@@ -290,7 +289,6 @@ class ServiceRollout(Assessment):
     notices: tuple[Hold, ...] = ()
     abandons_update: bool = False
     frees_alias: bool = False
-    passes_its_turn: bool = False
     counts_towards_limits: bool = False
     queue_position: tuple[int, ...] | None = None
     update: RollService | None = None

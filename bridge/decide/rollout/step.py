@@ -23,12 +23,16 @@ from bridge.decide.rollout.file_fields import (
     notices_on_files,
     pending_requests_to_apply_file_fields,
 )
-from bridge.decide.rollout.judging.records import forget_count_of_job_scaled_up
+from bridge.decide.rollout.judging.records import (
+    forget_count_of_job_scaled_up,
+    record_returns_to_alias,
+)
 from bridge.decide.rollout.scheduler import schedule_updates
 from bridge.decide.rollout.service import Assessment, ServiceRollout, group_by_secret
 from bridge.decide.rollout.situations.availability import (
     track_outages,
 )
+from bridge.decide.rollout.situations.harmful_restart import notice_of_next_hold
 from bridge.decide.rollout.units import hold_incomplete_units
 from bridge.decide.versions.aliases import AliasState, alias_state_of
 from bridge.decide.versions.choose import unparsed_service_hold
@@ -79,12 +83,12 @@ def plan_rollouts(
 
     rollouts, outage_labels = track_outages(rollouts)
     users = {target.secret.name: () for target in targets} | group_by_secret(rollouts)
-    bindings = chain.from_iterable(rollout.bindings.values() for rollout in rollouts)
     counts = chain.from_iterable(map(forget_count_of_job_scaled_up, rollouts))
+    returns = chain.from_iterable(map(record_returns_to_alias, rollouts))
     general = Decision(
-        chains=each_action_in_own_chain(*counts, *outage_labels),
+        chains=each_action_in_own_chain(*counts, *returns, *outage_labels),
         holds=tuple(_holds_for_missing_services(context)),
-        notices=tuple(chain.from_iterable(map(notices_on_files, bindings))),
+        notices=tuple(chain.from_iterable(map(_notices_on_next_update, rollouts))),
     )
     answers = answer_file_field_requests(fields, users, context.swarm)
     return RolloutDecision(
@@ -98,6 +102,13 @@ def plan_rollouts(
         moving=any(rollout.is_in_progress for rollout in rollouts),
         aliases=aliases,
     )
+
+
+def _notices_on_next_update(rollout: ServiceRollout) -> Iterator[Hold]:
+    for binding in rollout.bindings.values():
+        yield from notices_on_files(binding)
+        if notice := notice_of_next_hold(rollout, binding):
+            yield notice
 
 
 def _admit_changes_or_fallbacks(

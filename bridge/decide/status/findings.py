@@ -90,6 +90,10 @@ def findings_of(row: StatusRow, context: Context) -> SecretFindings:
             finding = notice.as_finding(Rank.KEEPS_HAND_MADE, State.SYNCED)
             later.setdefault(notice.service, []).append(finding)
             of_services.append(_restate_as_finding_about_secret(finding, Rank.HAND_MADE_WARNING))
+        elif notice.reason == Reason.RESTART_UNSAFE:
+            finding = notice.as_finding(Rank.NEXT_ROTATION_HELD, State.SYNCED)
+            later.setdefault(notice.service, []).append(finding)
+            of_services.append(_restate_as_finding_about_secret(finding, finding.rank))
 
     of_secret += row.non_rollout_findings
     return SecretFindings(

@@ -456,7 +456,11 @@ USUAL_STEPS: Mapping[Reason, Steps] = {
             "remove the cause that the message names",
             page="reference/holds.md#a-restart-that-may-do-harm",
         ),
-        Step("allow the restart for this version", Command("approve"), when="you are prepared"),
+        Step(
+            "allow the restart for this version",
+            Command("approve"),
+            when="it leaves no data behind, and you are prepared",
+        ),
         Step(
             "declare it in `rollout.services`",
             Setting("restart", "safe"),

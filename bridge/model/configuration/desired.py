@@ -517,6 +517,8 @@ class Rollout:
         guesses_workers: Whether a service of unknown kind counts as a worker.
         starts_with_one: Whether only one service at a time gets a version, until some service has
             tried it.
+        shared_folders: The folders that have the same files on all nodes.
+        members_take_turns: False only for a forecast, which lists the updates of all members.
     """
 
     max_in_flight: int = 5
@@ -534,6 +536,8 @@ class Rollout:
     services: tuple[ServiceRule, ...] = ()
     guesses_workers: bool = False
     starts_with_one: bool = True
+    shared_folders: tuple[str, ...] = ()
+    members_take_turns: bool = True
 
     def bake_and_proof_seconds(self, unhealthy_after: float) -> float:
         """Return the seconds for which tasks with a health check must stay up on a new version.

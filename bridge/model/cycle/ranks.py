@@ -283,6 +283,11 @@ class Rank(IntEnum):
 
     The next rotation will pass it by, but none has yet.
     """
+    NEXT_ROTATION_HELD = auto()
+    """A restart may harm a service.
+
+    It has its version, and only the next one will be held.
+    """
     CONTENT_CHANGED = auto()
     """The configuration describes other content.
 

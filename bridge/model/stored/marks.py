@@ -71,6 +71,7 @@ class RollRecord:
         uptime: A server's longest uptime, as releases up to 0.10.0 stored it; no rule reads it.
         starts_in_vain: Whether deploys have repeatedly replaced the service's tasks before any was
             up.
+        left_alias: Whether the service has left the alias, and the bridge is to return it there.
     """
 
     before: tuple[Mapping[str, Any], ...]
@@ -92,6 +93,7 @@ class RollRecord:
     scaled_from: int = 0
     uptime: int = 0
     starts_in_vain: bool = False
+    left_alias: bool = False
 
     @property
     def is_done_and_cannot_reopen(self) -> bool:
@@ -114,7 +116,7 @@ class RollRecord:
         )
         if self.is_done_and_cannot_reopen:
             details = only_set(repairs=self.repairs, skipped=self.skipped, **numbers, job=self.job)
-            details |= only_set(verified=self.verified)
+            details |= only_set(verified=self.verified, alias=self.left_alias)
             return json.dumps({"at": self.at, "done": self.done, **details})
         raw = {
             "before": list(self.before),
@@ -133,6 +135,7 @@ class RollRecord:
             untried=self.untried,
             in_vain=self.starts_in_vain,
             job=self.job,
+            alias=self.left_alias,
         )
         return json.dumps(raw | optional)
 
@@ -162,6 +165,7 @@ class RollRecord:
             scaled_from=int(raw.get("scaled", 0)),
             uptime=int(raw.get("up", 0)),
             starts_in_vain=bool(raw.get("in_vain")),
+            left_alias=bool(raw.get("alias")),
         )
         _ = record.baseline_ids  # raises if a reference is malformed
         return record

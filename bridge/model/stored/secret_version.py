@@ -536,6 +536,11 @@ class SecretVersion:
             return False
         return not quarantine.tried or self.is_rolling_to(service_id)
 
+    def has_taken_off_alias(self, service_id: str) -> bool:
+        """Return whether its rollout record says that a service is to return to the alias."""
+        record = self.records.get(service_id)
+        return record is not None and record.left_alias
+
     def is_rolling_to(self, service_id: str) -> bool:
         """Return whether the version's rollout to a service is open."""
         return self.open_rollout_record(service_id) is not None

@@ -8,8 +8,9 @@ The guard hides the image, mounts, command and variables, and shows these facts 
 
 import hashlib
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import asdict, dataclass
+from itertools import accumulate, filterfalse
 from posixpath import normpath
 from typing import Any
 
@@ -61,6 +62,14 @@ _NO_DATA = re.compile(
 # The standard folders for logs and caches. A folder `logs` elsewhere may have Kafka's data.
 _NO_DATA_IN_CONTAINER = re.compile(r"/var/(log|cache)(/.*)?")
 
+_NETWORK_STORAGE = re.compile(
+    r"nfs|cifs|smb|gluster|ceph|rbd|lustre|beegfs|moosefs|lizardfs|juicefs|seaweedfs|sshfs|davfs"
+    r"|rclone|s3fs|\befs\b|rexray|cloudstor|azure|hetzner|vsphere|netapp|trident|linstor|linbit"
+    r"|portworx|\bpxd\b|storageos",
+    re.IGNORECASE,
+)
+"""Names of drivers and file systems that keep data off the node. `local-persist` is not one."""
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class RestartRisks:
@@ -73,7 +82,9 @@ class RestartRisks:
         starts_first: Whether it has a mount, and `start-first` for updates or rollbacks.
         stops_slowly: Whether it has a mount, and a task may take longer to stop than Swarm waits.
         has_mount_per_slot: Whether a mount is named after the slot, so that no replicas share it.
-        has_local_volume: Whether it has a volume that Docker creates empty on any other node.
+        node_mounts: For each mount without a network driver or type, the digests of its folder on
+            the node and of the folders above it. A named volume has none.
+        has_one_task_per_node: Whether it has a mount, and `max_replicas_per_node: 1`.
         has_database_image: Whether it has a database's image, and runs no backup with it.
         has_database_folder: Whether a mount is at a database's data folder, or inside one.
         keeps_database: Whether a mount has the whole data folder, so that the next task finds it.
@@ -83,11 +94,17 @@ class RestartRisks:
     starts_first: bool = False
     stops_slowly: bool = False
     has_mount_per_slot: bool = False
-    has_local_volume: bool = False
+    node_mounts: tuple[tuple[str, ...], ...] = ()
+    has_one_task_per_node: bool = False
     seems_vault: bool = False
     has_database_image: bool = False
     has_database_folder: bool = False
     keeps_database: bool = False
+
+    def local_mounts(self, shared_folders: Collection[str]) -> list[tuple[str, ...]]:
+        """Return the ``node_mounts`` that are not known to be the same on all nodes."""
+        shared = set(map(_digest, shared_folders))
+        return [folders for folders in self.node_mounts if shared.isdisjoint(folders)]
 
     def write(self) -> dict[str, Any]:
         """Return the risks as the guard shows them."""
@@ -103,7 +120,9 @@ def restart_risks_of(spec: Json) -> RestartRisks:
     container = template.get("ContainerSpec") or {}
     variables = dict(entry.partition("=")[::2] for entry in container.get("Env") or ())
     if RESTART_RISKS in template:
-        risks = RestartRisks(**template[RESTART_RISKS])
+        shown = template[RESTART_RISKS]
+        node_mounts = tuple(map(tuple, shown.get("node_mounts", ())))
+        risks = RestartRisks(**shown | {"node_mounts": node_mounts})
     elif variables.get("BRIDGE_HOST", "").endswith("{{.Task.Name}}"):
         risks = NO_RISKS  # a bridge or its guard; only the leader writes to the evidence's mount
     else:
@@ -119,16 +138,21 @@ def _risks_in_real_spec(spec: Json, container: Json, variables: Mapping[str, str
     grace = container.get("StopGracePeriod") or 0
     is_backup = _BACKUP_COMMAND.search(command) and not _SERVER_COMMAND.match(command)
     return RestartRisks(
-        image=hashlib.sha256(image.encode()).hexdigest()[:16] if writable else None,
+        image=_digest(image) if writable else None,
         starts_first=bool(mounts) and "start-first" in orders,
         stops_slowly=bool(mounts) and grace >= _LONGEST_WAIT_FOR_STOP,
         has_mount_per_slot=any(".Task.Slot" in mount["Source"] for mount in mounts),
-        has_local_volume=any(map(_is_local_volume, mounts)),
+        node_mounts=tuple(map(_folder_digests, filterfalse(_is_on_network_storage, mounts))),
+        has_one_task_per_node=bool(mounts) and _max_replicas_per_node(spec) == 1,
         seems_vault=_seems_vault(str(spec.get("Name")), container, variables),
         has_database_image=bool(_DATABASE_IMAGE.search(_repository(container))) and not is_backup,
         has_database_folder=any(_is_database_folder(mount, variables) for mount in writable),
         keeps_database=any(_has_whole_database(mount, container, variables) for mount in mounts),
     )
+
+
+def _max_replicas_per_node(spec: Json) -> int | None:
+    return ((spec.get("TaskTemplate") or {}).get("Placement") or {}).get("MaxReplicas")
 
 
 def writable_mounts(container: Json) -> list[Json]:
@@ -148,11 +172,38 @@ def _is_handed_to_next_task(mount: Json) -> bool:
     return bool(source) and not re.search(r"\.Task\.(ID|Name)", str(source))
 
 
-def _is_local_volume(mount: Json) -> bool:
-    """With options, the local driver mounts something else, such as a share of NFS."""
+def _driver_and_options(mount: Json) -> tuple[str, Mapping[str, str]]:
     driver = (mount.get("VolumeOptions") or {}).get("DriverConfig") or {}
-    is_plain = driver.get("Name") in (None, "", "local") and not driver.get("Options")
-    return mount.get("Type") == "volume" and is_plain
+    return driver.get("Name") or "local", driver.get("Options") or {}
+
+
+def _is_named_after_node(mount: Json) -> bool:
+    """With a template such as `{{.Node.Hostname}}`, each node has other files on one server."""
+    _, options = _driver_and_options(mount)
+    return any(".Node." in text for text in (mount["Source"], *options.values()))
+
+
+def _is_on_network_storage(mount: Json) -> bool:
+    driver, options = _driver_and_options(mount)
+    storage = options.get("type", "") if driver == "local" else driver
+    is_remote = mount.get("Type") == "cluster" or _NETWORK_STORAGE.search(storage) is not None
+    return is_remote and not _is_named_after_node(mount)
+
+
+def _folder_digests(mount: Json) -> tuple[str, ...]:
+    """The guard hides paths, so ``rollout.shared_folders`` is compared by digests."""
+    _, options = _driver_and_options(mount)
+    folder = mount["Source"] if mount.get("Type") == "bind" else options.get("mountpoint")
+    if {"bind", "rbind"}.intersection(options.get("o", "").split(",")):
+        folder = options.get("device")
+    if not folder or _is_named_after_node(mount):
+        return ()
+    names = normpath(folder).strip("/").split("/")
+    return tuple(map(_digest, accumulate(f"/{name}" for name in names)))
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
 def _repository(container: Json) -> str:

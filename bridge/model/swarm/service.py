@@ -324,12 +324,6 @@ class Service:
         return (self.previous or frozenset()) if unfinished else frozenset()
 
     @property
-    def may_be_cluster_member(self) -> bool:
-        """Whether it has a writable mount that its old and its new task do not share."""
-        risks = self.restart_risks
-        return risks.image is not None and (self.stops_first or not risks.starts_first)
-
-    @property
     def is_job(self) -> bool:
         """Whether the service's mode, restart condition ``none`` or ``kind`` makes it a job.
 

@@ -290,6 +290,13 @@ class SwarmView:
         """Services by their full name."""
         return {service.name: service for service in self.services}
 
+    @cached_property
+    def services_by_image(self) -> Mapping[str | None, tuple[Service, ...]]:
+        """The services that have a writable mount, by the digest of their image's name."""
+        return group_by_key(
+            (s.restart_risks.image, s) for s in self.services if s.restart_risks.image
+        )
+
     @property
     def service_names(self) -> Collection[str]:
         """The names of all services in the swarm, even if this view is only a part of it."""

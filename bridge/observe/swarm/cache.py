@@ -278,9 +278,20 @@ def services_to_poll(view: SwarmView, instance: str) -> frozenset[str]:
             _referenced_secret_ids(service, view.tasks_by_service.get(service.id, ()))
         )
     }
-    return frozenset(
-        rolled | proving | unsettled | _services_awaiting_retry_for_verdict(view, instance)
-    )
+    awaited = _unsettled_cluster_members(view, own_ids)
+    retried = _services_awaiting_retry_for_verdict(view, instance)
+    return frozenset(rolled | proving | unsettled | awaited | retried)
+
+
+def _unsettled_cluster_members(view: SwarmView, own_ids: set[str]) -> set[str]:
+    """A cluster's member may wait for another one that has no secret of this bridge."""
+    return {
+        member.id
+        for members in view.services_by_image.values()
+        if any(not own_ids.isdisjoint(member.secret_ids) for member in members)
+        for member in members
+        if not is_service_in_steady_state(member, view.tasks_by_service.get(member.id, ()))
+    }
 
 
 def _services_awaiting_retry_for_verdict(view: SwarmView, instance: str) -> set[str]:

@@ -696,6 +696,14 @@ def test_docker_may_expand_the_content(read: Read) -> None:
     assert "template_driver: one of golang is needed" in problem
 
 
+def test_shared_folders_are_absolute_paths(read: Read) -> None:
+    desired = read(f"{BASE}\nrollout: {{shared_folders: [/mnt//nfs/]}}").desired
+    assert desired.rollout.shared_folders == ("/mnt/nfs",)
+    for folder in ("mnt/nfs", "/", "/mnt/..", "/mnt/*"):
+        (refused,) = read.refused(f"{BASE}\nrollout: {{shared_folders: ['{folder}']}}")
+        assert "as in /mnt/nfs" in refused
+
+
 def test_waves_are_read_for_all_secrets_and_for_one(read: Read) -> None:
     text = f"""{BASE}
 rollout: {{canary: [a], waves: [[b, "c_*"], []], max_in_flight: 25%}}

@@ -6,7 +6,7 @@ import pytest
 
 from bridge.decide.commands.selection import SecretSelection
 from bridge.errors import Exit
-from bridge.model.configuration.desired import Content, Format, ServiceRule
+from bridge.model.configuration.desired import Content, Format
 from bridge.model.reasons import Reason
 from bridge.model.swarm.variables import VariableRecord, variable_digest
 from bridge.operate.refusal import RequestRefused
@@ -23,9 +23,14 @@ DATABASE = NAMES[0]
 
 
 def make_database(spec):
-    mount = {"Type": "bind", "Source": "/srv/db", "Target": "/var/lib/postgresql/data"}
+    mount = {"Type": "cluster", "Source": "db", "Target": "/var/lib/postgresql/data"}
     spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = [mount]
     spec["UpdateConfig"]["Order"] = "stop-first"
+
+
+def make_member(spec):
+    make_database(spec)
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["Target"] = "/data"
 
 
 class StackWithDatabase(Stack):
@@ -308,8 +313,7 @@ def test_the_approval_of_a_trees_secret_works_while_its_database_is_removed():
 
 def test_members_of_a_cluster_with_secrets_of_their_own_are_updated_in_turn():
     shop = Shop()
-    rules = (ServiceRule("*", is_restart_safe=True),)
-    rollout = replace(shop.desired.rollout, max_in_flight=5, services=rules)
+    rollout = replace(shop.desired.rollout, max_in_flight=5)
     shop.desired = replace(shop.desired, rollout=rollout)
     members = ["m1", "m2", "m3"]
     for name in members:
@@ -320,7 +324,7 @@ def test_members_of_a_cluster_with_secrets_of_their_own_are_updated_in_turn():
         file = {"Name": "K", "UID": "0", "GID": "0", "Mode": 0o444}
         secrets = [{"SecretID": alias.id, "SecretName": alias.name, "File": file}]
         shop.services[name] = shop.swarm.deploy(name, 1, "rollback", secrets=secrets)
-        shop.swarm.edit(shop.services[name], make_database)
+        shop.swarm.edit(shop.services[name], make_member)
     shop.seconds_pass(60)
 
     for name in members:

@@ -5,19 +5,17 @@ still holds `db_v1`. The bridge leaves `api` there while the other services prov
 `db_v2` is good, all services leave the alias in one cycle, so that the alias can be switched before
 the next deploy.
 
-Services with one image and writable mounts leave it in turn. If a deploy interrupts that, those
-with `start-first` leave together. The others may be a cluster, and each such deploy restarts all
-that have left at once. So they get one more try, and then wait until the deploys stop.
+A cluster's members leave it in turn. A deploy that interrupts this restarts all that have left at
+once, so they then wait until the deploys stop.
 """
 
-from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
 from bridge.decide.rollout.exemptions import Gate, is_exempt_from
 from bridge.decide.rollout.judging.records import (
     record_that_deploys_replace_starting_tasks,
-    start_of_undone_move,
+    was_move_to_good_version_undone,
     was_rollout_of_wanted_version_undone,
 )
 from bridge.decide.rollout.outlook import is_advancing, obstacle_of
@@ -26,6 +24,7 @@ from bridge.decide.rollout.service import (
 )
 from bridge.decide.rollout.situations.harmful_restart import is_restart_held
 from bridge.decide.rollout.units import without_turns_within_units
+from bridge.decide.services.clusters import siblings_of
 from bridge.decide.services.trials import (
     can_be_proved_only_via_alias,
     do_deploys_keep_tasks_from_starting,
@@ -35,9 +34,6 @@ from bridge.decide.versions.use import services_with_untried_files
 from bridge.model.advice.table import STOP_DEPLOYS
 from bridge.model.reasons import Reason, ReasonFamily
 from bridge.model.stored.marks import QuarantineCause
-
-_FIRST_TRY_SECONDS = 30.0
-"""A move off the alias that begins this soon after its version is good starts the first try."""
 
 
 def coordinate_alias_switch(
@@ -77,40 +73,24 @@ def coordinate_alias_switch(
 def _leave_alias(
     name: str, aliases: AliasState, on_alias: Sequence[ServiceRollout]
 ) -> list[ServiceRollout]:
-    images = Counter(rollout.service.restart_risks.image for rollout in on_alias)
-    in_turn = (
-        r for r in on_alias if (image := r.service.restart_risks.image) and images[image] > 1
-    )
-    undone = {r: at for r in in_turn if (at := start_of_undone_move(r.bindings[name])) is not None}
-    until = _time_of_next_try(
-        {r: at for r, at in undone.items() if r.service.may_be_cluster_member}
-    )
-    if until > on_alias[0].context.now:
-        staying = (rollout for rollout in on_alias if _may_stay_on_alias(rollout, name, aliases))
-        return [_hold_until_deploys_stop(rollout, name, until) for rollout in staying]
-    return [
-        replace(
-            _prioritise_leaving_alias(rollout, name),
-            passes_its_turn=bool(undone) and not rollout.service.may_be_cluster_member,
-        )
+    context = on_alias[0].context
+    interrupted = (
+        rollout
         for rollout in on_alias
-    ]
+        if was_move_to_good_version_undone(rollout.bindings[name])
+        and siblings_of(rollout.service, context.desired, context.swarm)
+    )
+    until = max(map(_time_when_no_more_deploys_are_expected, interrupted), default=0.0)
+    if context.now < until:
+        message = "a deploy came before the services with one image had left the alias in turn"
+        staying = (rollout for rollout in on_alias if _may_stay_on_alias(rollout, name, aliases))
+        return [_hold_until_deploys_stop(rollout, name, message, until) for rollout in staying]
+    return [_prioritise_leaving_alias(rollout, name) for rollout in on_alias]
 
 
-def _time_of_next_try(undone: Mapping[ServiceRollout, float]) -> float:
-    """Return when a cluster may leave the alias again, given its ``start_of_undone_move``.
-
-    The first try may have begun just before a deploy, so the second follows that deploy at once.
-    If the members change their order, an early start may stay on record; the timeout bounds that.
-    """
-    is_late = any(at > rollout.context.rollout.timeout for rollout, at in undone.items())
-    if not is_late and min(undone.values(), default=0.0) <= _FIRST_TRY_SECONDS:
-        return 0.0
-    return max(map(_time_when_no_more_deploys_are_expected, undone))
-
-
-def _hold_until_deploys_stop(rollout: ServiceRollout, name: str, until: float) -> ServiceRollout:
-    message = "deploys come before the services with one image have left the alias in turn"
+def _hold_until_deploys_stop(
+    rollout: ServiceRollout, name: str, message: str, until: float
+) -> ServiceRollout:
     binding = rollout.bindings[name]
     return rollout.holding(
         [binding.make_hold(Reason.ALIAS_OUTDATED, message, until=until, steps=STOP_DEPLOYS)]
@@ -238,9 +218,7 @@ def _keep_service_on_alias(
         if any(hold.reason == Reason.WAITING_FOR_WAVE for hold in holds):
             until = _time_when_no_more_deploys_are_expected(rollout)
             message = "deploys replace its new tasks before they are up, so it stays on the alias"
-            return rollout.holding(
-                [binding.make_hold(Reason.ALIAS_OUTDATED, message, until=until, steps=STOP_DEPLOYS)]
-            )
+            return _hold_until_deploys_stop(rollout, name, message, until)
     stuck = _services_blocking_alias_switch(rollout, name, others)
     message = "a deploy sent it back to the alias; it leaves that together with all others"
     if stuck:

@@ -30,6 +30,7 @@ from bridge.decide.rollout.situations.harmful_restart import (
     is_restart_held,
 )
 from bridge.decide.rollout.situations.jobs import hold_to_avoid_rerunning_job
+from bridge.decide.rollout.situations.missing_member import hold_while_member_is_missing
 from bridge.decide.rollout.situations.placement import (
     hold_if_no_node_takes_task,
 )
@@ -387,6 +388,8 @@ def _hold_if_window_closed(rollout: Assessment, binding: Binding) -> Hold | None
     opening = next_window_opening(rollout.context.rollout.windows, rollout.context.now)
     if opening is None or is_exempt_from(Gate.WINDOW, binding):
         return None
+    if binding.returns_to_alias:
+        return None  # it ends a rotation; until then, a deploy restarts all members at once
     if is_approved_outside_windows(binding.wanted, rollout.context.swarm):
         return None
     message = f"waits for the next window, at {timestamp(opening)} (rollout.windows)"
@@ -520,6 +523,9 @@ def _when_reverted_update_may_be_resent(binding: Binding, context: Context) -> f
         if tries and tries.count:
             # the bridge's own tries have their own pauses
             since = max(since, parse_seconds(tries.at))
+    if binding.returns_to_alias and binding.current:
+        record = binding.current.records.get(binding.service.id)
+        since = max(since, parse_seconds(record.done) if record else 0.0)  # its rollout is over
     repeats = sum(sent_at > since for sent_at in sent_times) - 1
     if repeats < 1:
         return None  # the first repair is sent at once
@@ -551,6 +557,7 @@ def admission_gates(peers: Peers) -> Sequence[Callable[[Assessment, Binding], Ho
         partial(_hold_if_other_service_down, peers),
         hold_if_restart_may_harm,  # before the window, so that an operator can act in time for it
         _hold_if_window_closed,
+        hold_while_member_is_missing,
         _hold_retry_after_failed_start,
         _hold_if_drifted,
         _hold_if_repeatedly_reverted,

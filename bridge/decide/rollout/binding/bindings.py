@@ -23,6 +23,7 @@ from bridge.decide.rollout.binding.rollback import (
     rollback_to_baseline,
     steps_without_rollback_target,
 )
+from bridge.decide.services.clusters import is_due_back_on_alias, must_return_to_alias
 from bridge.decide.services.files import ServiceFiles, file_conflict_hold, service_files_of
 from bridge.decide.services.outage import should_retry_as_repair
 from bridge.decide.versions.databases import databases_against_deploy_of
@@ -37,7 +38,7 @@ from bridge.model.configuration.desired import Desired, DesiredSecret, FileField
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.alias import Alias
-from bridge.model.stored.docker_secret import SECRET
+from bridge.model.stored.docker_secret import SECRET, StoredFile
 from bridge.model.stored.marks import FAILURE_CAUSES
 from bridge.model.stored.same_content import versions_with_other_bytes
 from bridge.model.stored.secret_version import SecretVersion, by_order
@@ -84,6 +85,7 @@ class Binding:
             version that it stands in for.
         may_end_outage: Whether the service is down, and ``wanted`` is worth a retry because its
             earlier failure led to no verdict.
+        returns_to_alias: Whether the change only replaces ``current`` by the alias that holds it.
     """
 
     service: Service
@@ -104,6 +106,7 @@ class Binding:
     repair: Binding | None = None
     postponed: Binding | None = None
     may_end_outage: bool = False
+    returns_to_alias: bool = False
 
     @property
     def name(self) -> str:
@@ -289,6 +292,7 @@ def bindings_by_service(
             binding = _with_damage_and_repair(binding, files, entries, context)
             if has_failures:
                 binding = _with_retry_that_may_end_outage(binding, files, context)
+            binding = _with_return_to_alias(binding, context)
             by_service.setdefault(service.id, {})[secret.name] = binding
     for bindings in by_service.values():
         bindings.update(hold_conflicting_files(bindings, swarm))
@@ -438,6 +442,37 @@ def _with_alias_fields_set(binding: Binding, context: Context) -> Binding:
         a.name for a in _aliases_with_unknown_content(binding.target, context) if a.id in named
     )
     return replace(binding, on_alias=not ids.isdisjoint(named), unknown_alias=next(unknown, None))
+
+
+def _with_return_to_alias(binding: Binding, context: Context) -> Binding:
+    """Return the binding with a return to the alias, if the next deploy would do harm by that."""
+    service, target, current = binding.service, binding.target, binding.current
+    if binding.on_alias or not (target.secret.aliases and current):
+        return binding
+    if not (
+        is_due_back_on_alias(service, target.all_versions) and _is_at_rest_on(binding, current)
+    ):
+        return binding
+    if not must_return_to_alias(service, context.desired, context.swarm):
+        return binding  # its spec or the configuration has changed since it left
+    aliases = {
+        alias.file: StoredFile(alias.id, alias.name)
+        for alias in context.swarm.aliases_of(context.instance, binding.name)
+        if alias.version_id == current.id and (alias.file, alias.name) in target.secret.aliases
+    }
+    files = ServiceFiles(references=service.references_to([current.id]))
+    if not aliases.keys() >= set(files.needed_files.values()):
+        return binding  # the switch is yet to come
+    swap = files.swap_to(binding.name, current.id, current.docker_name, aliases)
+    return replace(binding, files=files, swap=swap, returns_to_alias=True)
+
+
+def _is_at_rest_on(binding: Binding, version: SecretVersion) -> bool:
+    if version != binding.wanted or binding.swap or binding.hold:
+        return False
+    if binding.is_rollback or binding.is_expiring:
+        return False
+    return version.is_rollout_complete and not version.is_rolling_to(binding.service.id)
 
 
 def _aliases_with_unknown_content(target: SecretTarget, context: Context) -> list[Alias]:

@@ -9,6 +9,7 @@
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from math import inf
 
 from bridge.decide.context import Context
 from bridge.decide.rollout.binding.bindings import Binding
@@ -23,6 +24,7 @@ from bridge.decide.rollout.situations.availability import (
 from bridge.decide.rollout.situations.failed_release import failed_release_of
 from bridge.decide.rollout.situations.jobs import replicas_before_scaling_to_zero
 from bridge.decide.rollout.situations.undone import is_cut_short_by_deploy
+from bridge.decide.services.clusters import is_due_back_on_alias, must_return_to_alias
 from bridge.decide.services.trials import tasks_with_unexpected_exits
 from bridge.decide.services.unstarted import StartObstacle
 from bridge.decide.services.workers import longest_run_seconds, usual_run_seconds
@@ -69,6 +71,8 @@ def label_writes_before_update(rollout: ServiceRollout) -> Iterator[Annotate]:
         version = binding.wanted
         if version is None:
             continue  # a rollback to a hand-made secret, or to no file, has no version to label
+        if binding.returns_to_alias:
+            continue  # it keeps its version, as in the deploy that this update forestalls
         record = _new_rollout_record(rollout, binding, version, run)
         if failed_release_of(rollout):
             record = replace(record, unhealthy=True)  # even if all tasks are up just now
@@ -174,6 +178,8 @@ def _new_rollout_record(
         scaled_from=service.count
         if rollout.is_treated_as_job
         else replicas_before_scaling_to_zero(service, swarm),
+        left_alias=is_due_back_on_alias(service, binding.target.all_versions)
+        or (binding.on_alias and must_return_to_alias(service, rollout.context.desired, swarm)),
     )
     if binding.is_rollback:
         # A rollback needs no baseline. Without ``back``, its empty one means that the service had
@@ -266,13 +272,29 @@ def was_rollout_of_wanted_version_undone(binding: Binding) -> bool:
     return all(parse_seconds(record.at) >= parse_seconds(at) for at in causes)
 
 
-def start_of_undone_move(binding: Binding) -> float | None:
-    """Return how many seconds after its version was good an undone rollout began, if it did."""
+def was_move_to_good_version_undone(binding: Binding) -> bool:
+    """Return whether a rollout was undone that began when its version was good already."""
     wanted = binding.wanted
     if wanted is None or not was_rollout_of_wanted_version_undone(binding):
-        return None
-    seconds = parse_seconds(wanted.records[binding.service.id].at) - parse_seconds(wanted.good)
-    return seconds if seconds >= 0 else None
+        return False
+    return parse_seconds(wanted.records[binding.service.id].at) >= parse_seconds(wanted.good, inf)
+
+
+def record_returns_to_alias(rollout: Assessment) -> Iterator[Annotate]:
+    """Note that a service is back on the alias. A later deploy may then name a version."""
+    service = rollout.service
+    if service.restart_risks.image is None or rollout.updating or rollout.status.changes:
+        return  # Swarm may yet roll the update back
+    if service.is_inconsistent or rollout.notes:
+        return  # another write of this cycle may concern the same label
+    for binding in rollout.bindings.values():
+        if binding.swap or not binding.on_alias:
+            continue
+        for version in binding.target.all_versions:
+            record = version.records.get(service.id)
+            if record and record.left_alias:
+                change = SecretChange(version, replace(record, left_alias=False))
+                yield write_rollout_record(service, change, f"{service.name} names the alias again")
 
 
 def reopened(rollout: Assessment, version: SecretVersion, record: RollRecord) -> SecretChange:
@@ -349,6 +371,8 @@ def record_skipped_rollouts(rollout: Assessment) -> Iterator[Annotate]:
         if any(ref.docker_id in version.unchanged for ref in service.references):
             at = timestamp(rollout.context.now)
             record = RollRecord(before=(), index=service.index, at=at, done=at, skipped=True)
+            versions = rollout.bindings[version.secret].target.all_versions
+            record = replace(record, left_alias=is_due_back_on_alias(service, versions))
             why = f"{service.name} has this content already, and keeps its tasks"
             yield put_label(version, ROLL + service.id, record.write(), why, Reason.CONVERGED)
 

@@ -95,6 +95,8 @@ def _on_spec(binding: Binding) -> _Findings:
     message = "it has no version yet" if lacks_version(binding) and not binding.current else ""
     if hold := hold_for_lack_of_version(binding):
         yield _finding(binding, Rank.CHANGE_DUE, State.HELD, hold.reason, message)
+    elif binding.returns_to_alias:
+        yield _finding(binding, Rank.CHANGE_DUE, State.ROLLING, Reason.ALIAS_SWITCHING)
     elif binding.swap or lacks_version(binding):
         yield _finding(binding, Rank.CHANGE_DUE, State.ROLLING, Reason.NEW_VERSION, message)
 

@@ -17,6 +17,7 @@ from bridge.decide.services.restart_harm import (
     describe_harms,
     restart_harms,
     steps_against_harms,
+    steps_that_prevent_harms,
 )
 from bridge.decide.versions.approvals import is_restart_approved
 from bridge.decide.versions.databases import (
@@ -29,6 +30,7 @@ from bridge.decide.versions.target import SecretTarget
 from bridge.model.advice.step import Command
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
+from bridge.model.swarm.restart_risks import NO_RISKS
 from bridge.model.swarm.service import Task
 
 
@@ -52,6 +54,22 @@ def is_restart_held(rollout: Assessment, binding: Binding) -> bool:
     return hold is not None and hold.reason == Reason.RESTART_UNSAFE
 
 
+def notice_of_next_hold(rollout: Assessment, binding: Binding) -> Hold | None:
+    """Return the warning that a service which has its version would be held for the next one."""
+    service, context, target = rollout.service, rollout.context, binding.target
+    if service.restart_risks is NO_RISKS or binding.swap or binding.current is None:
+        return None
+    files = {ref.file for ref in binding.files.references}
+    harms = restart_harms(
+        service, target.secret, binding.current, files, context.desired, context.swarm
+    )
+    if not harms or not (service.desired_tasks or KEEPS_FIRST_VALUE in harms):
+        return None
+    message = f"its next rotation would be held, since {describe_harms(service.name, harms)}"
+    steps = steps_that_prevent_harms(service.name, harms)
+    return binding.make_hold(Reason.RESTART_UNSAFE, message, steps=steps)
+
+
 def hold_that_no_service_reports(
     target: SecretTarget, rollouts: Sequence[Assessment], context: Context
 ) -> Hold | None:
@@ -73,7 +91,7 @@ def hold_that_no_service_reports(
 def _hold_for_database(
     database: DatabaseValue, target: SecretTarget, context: Context, service_name: str = ""
 ) -> Hold:
-    """Return a hold that names all harms to the database, since one `approve` allows them all."""
+    """Return a hold that names all harms to the database, since its own restart follows."""
     name, swarm = database.service, context.swarm
     service = swarm.service_by_name.get(name)
     harms = (
@@ -128,7 +146,7 @@ def _unapproved_harms(rollout: Assessment, binding: Binding) -> list[Harm]:
     wanted = None if binding.is_rollback else binding.wanted
     failed_at = wanted.failed_or_blocked_at(service.id) if wanted else None
     if is_restart_approved(target.versions, context.swarm, after=failed_at):
-        return []
+        harms = [harm for harm in harms if harm.approve_if is None]
     return [harm for harm in harms if not _is_harmless_now(harm, rollout, binding)]
 
 

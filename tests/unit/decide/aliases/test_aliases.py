@@ -11,7 +11,6 @@ from bridge.model.configuration.desired import (
     FileFields,
     Format,
     Mapping,
-    ServiceRule,
 )
 from bridge.model.configuration.probe import Probe
 from bridge.model.configuration.window import Window
@@ -83,9 +82,9 @@ def test_rotation_finishes_although_deploys_come_more_often_than_a_bake_lasts(se
     assert (stack.alias, stack.condition.unused) == ("p2", (1,))
 
 
-def stack_with_mounts(order):
-    """Return services with one image and a writable mount each, which may be restarted."""
-    stack = Stack(bake=20.0, services=(ServiceRule("*", is_restart_safe=True),))
+def stack_with_mounts(order, *files):
+    """Return services with one image, and two replicas each on a mount that all nodes share."""
+    stack = Stack(*files, bake=20.0, shared_folders=("/srv",))
 
     def change(spec):
         mount = {"Type": "bind", "Source": "/srv/data", "Target": "/data"}
@@ -132,9 +131,8 @@ def deploy_just_before_it_is_good(stack):
     stack.deploy()
 
 
-@pytest.mark.parametrize("order", ["start-first", "stop-first"])
-def test_after_one_deploy_services_with_one_image_leave_the_alias_in_turn(order):
-    stack = stack_with_mounts(order)
+def test_after_one_deploy_services_with_one_image_leave_the_alias_in_turn():
+    stack = stack_with_mounts("stop-first")
     deploy_just_before_it_is_good(stack)
     for _ in range(90):
         stack.tick()
@@ -142,15 +140,33 @@ def test_after_one_deploy_services_with_one_image_leave_the_alias_in_turn(order)
     assert (stack.alias, stack.condition.unused) == ("p2", (1,))
 
 
-def test_a_cluster_tries_again_at_once_after_the_first_deploy_that_interrupts_its_turns():
+def test_a_cluster_returns_to_the_alias_in_turn_and_only_once():
     stack = stack_with_mounts("stop-first")
-    deploy_just_before_it_is_good(stack)
-    while not (stack.version("db_v2").good and actions_of(stack.plan, RollService)):
+    stack.write("p2")
+    for _ in range(150):
         stack.seconds_pass(1)
-    stack.deploy_every(1, 1)
-    assert stack.alias == "p1"
-    stack.seconds_pass(90)
-    assert (stack.alias, stack.condition.unused) == ("p2", (1,))
+        assert [service.update for service in stack.look().services].count("updating") <= 1
+    assert (stack.alias, stack.specs, stack.condition.unused) == ("p2", {"db"}, (1,))
+
+    for service_id in stack.ids.values():  # the stack file now takes its names from `render`
+        stack.move_by_hand(service_id, "db", 0)
+    stack.cycles_come_to_rest()
+    assert stack.specs == {"db_v2"}
+
+
+def test_a_cluster_returns_to_the_aliases_of_all_files_after_a_rollback_too():
+    stack = stack_with_mounts("stop-first", "user", "password")
+    stack.rotate("p2")
+    assert (stack.alias, stack.specs) == ("u p2", {"db_user", "db_password"})
+    stack.ask("rollback", None)
+    stack.cycles_come_to_rest()
+    assert (stack.alias, stack.specs) == ("u p1", {"db_user", "db_password"})
+
+
+def test_services_that_are_no_cluster_stay_off_the_alias():
+    stack = stack_with_mounts("start-first")
+    stack.rotate("p2")
+    assert stack.specs == {"db_v2"}
 
 
 @pytest.mark.parametrize("action", ["rollback", "pause", "continue"])

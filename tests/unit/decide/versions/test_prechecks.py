@@ -458,7 +458,7 @@ class WithDatabase(Stack):
 
     @staticmethod
     def _make_database(spec):
-        mount = {"Type": "bind", "Source": "/srv/db", "Target": "/var/lib/postgresql/data"}
+        mount = {"Type": "cluster", "Source": "db", "Target": "/var/lib/postgresql/data"}
         spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = [mount]
         spec["UpdateConfig"]["Order"] = "stop-first"
 

@@ -64,21 +64,38 @@ def test_a_stop_that_swarm_does_not_wait_for(seconds, mounts, expected):
     assert risks_of(Mounts=mounts, StopGracePeriod=seconds * 10**9).stops_slowly == expected
 
 
+def driven(name="local", **options):
+    return volume(VolumeOptions={"DriverConfig": {"Name": name, "Options": options}})
+
+
 @pytest.mark.parametrize(
     ("mount", "expected"),
     [
         (volume(), True),
         (volume(VolumeOptions={"Labels": {"a": "b"}, "DriverConfig": {"Name": "local"}}), True),
-        (volume(VolumeOptions={"DriverConfig": {"Options": {"type": "nfs"}}}), False),
-        (volume(VolumeOptions={"DriverConfig": {"Name": "rexray/ebs"}}), False),
-        (volume("/srv/data", Type="bind"), False),
+        (driven("", type="nfs"), False),
+        (driven(type="cifs", device="//nas/data"), False),
+        (driven(type="nfs", device=":/data/{{.Node.Hostname}}"), True),
+        (driven(type="ext4", device="/dev/sdb1"), True),
+        (driven(type="none", o="bind", device="/srv/nfs"), True),
+        (driven(type="none", o="rw,bind", device="/mnt/nfs/shop"), False),
+        (driven("rexray/ebs"), False),
+        (driven("local-persist", mountpoint="/srv/data"), True),
+        (driven("local-persist", mountpoint="/mnt/nfs/data"), False),
+        (volume("/srv/data", Type="bind"), True),
+        (volume("/mnt/nfs", Type="bind"), False),
+        (volume("/mnt//nfs/shop/", Type="bind"), False),
+        (volume("/mnt/nfs2", Type="bind"), True),
+        (volume("/mnt", Type="bind"), True),
+        (volume("/mnt/nfs/../disk", Type="bind"), True),
+        (volume("/mnt/nfs/{{.Node.ID}}", Type="bind"), True),
         (volume(Type="cluster"), False),
         (volume(ReadOnly=True), False),
         (volume(""), False),
     ],
 )
-def test_a_volume_that_another_node_would_create_empty(mount, expected):
-    assert risks_of(Mounts=[mount]).has_local_volume == expected
+def test_a_mount_is_local_unless_it_is_known_to_be_the_same_on_all_nodes(mount, expected):
+    assert bool(risks_of(Mounts=[mount]).local_mounts(["/mnt/nfs"])) == expected
 
 
 def test_an_image_is_the_same_under_any_tag():
@@ -182,6 +199,7 @@ def test_an_anonymous_volume_keeps_no_database():
 
 def test_the_guard_shows_neither_mounts_nor_values():
     spec = spec_of(Image="hidden", Env=["PGDATA=/hidden"], Mounts=[volume("hidden", "/hidden")])
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"].append(volume("/hidden", Type="bind"))
     assert "hidden" not in json.dumps(visible_service({"Spec": spec}))
 
 

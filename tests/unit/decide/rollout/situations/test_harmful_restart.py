@@ -6,14 +6,14 @@ import pytest
 
 from bridge.check.service_settings import check_for_harmful_restarts
 from bridge.decide.versions.databases import seems_database
-from bridge.model.configuration.desired import ServiceRule
+from bridge.model.configuration.desired import ServiceKind, ServiceRule
 from bridge.model.content.public_keys import FileKeys, Loadable, write_keys
 from bridge.model.cycle.actions import Annotate, NoteState, RollService
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, State
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.stored.requests import Approval
 from bridge.model.swarm.placement import Node
-from bridge.model.swarm.restart_risks import RestartRisks
+from bridge.model.swarm.restart_risks import RestartRisks, restart_risks_of
 from bridge.model.swarm.service import ServiceMode
 from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import GOOD, KEYS, ROLL, UNUSED
@@ -39,6 +39,8 @@ from tests.support.builders import (
 from tests.support.rollout_rules import serial_rollout
 
 UPLOADS = RestartRisks(starts_first=True)
+LOCAL = RestartRisks(node_mounts=((),))
+ONE_EACH = replace(LOCAL, has_one_task_per_node=True)
 SET_UP = RestartRisks(has_database_folder=True, keeps_database=True)
 DATA = replace(SET_UP, starts_first=True)
 NO_MOUNT = RestartRisks(has_database_image=True)
@@ -131,8 +133,30 @@ def on_nodes(risks, nodes, *, slots=None, count=2, **service):
 def test_tasks_overlap_on_a_mount_only_if_two_share_it_already(
     cause, nodes, slots, per_slot, passes
 ):
-    risks = RestartRisks(has_mount_per_slot=per_slot, **{cause: True})
-    assert is_held(decide(on_nodes(risks, nodes, slots=slots))) != passes
+    risks = replace(LOCAL, has_mount_per_slot=per_slot, **{cause: True})
+    state = on_nodes(risks, nodes, slots=slots, kind=ServiceMode.GLOBAL)  # so that none moves
+    assert is_held(decide(state)) != passes
+
+
+@pytest.mark.parametrize(("nodes", "passes"), [("a", False), ("ab", True), ("aa", True)])
+def test_two_tasks_on_any_nodes_show_that_they_can_share_a_shared_mount(nodes, passes):
+    assert is_held(decide(on_nodes(UPLOADS, nodes))) != passes
+
+
+@pytest.mark.parametrize("nodes", ["a", "ab"])
+def test_a_bind_mount_is_held_until_its_folder_is_listed(nodes):
+    mount = {"Type": "bind", "Source": "/mnt/nfs/shop", "Target": "/data"}
+    state = on_nodes(
+        restart_risks_of({"TaskTemplate": {"ContainerSpec": {"Mounts": [mount]}}}), nodes
+    )
+    assert "`rollout.shared_folders`" in decide(state).conditions[0].message
+    assert is_held(decide(state, shared_folders=("/mnt/other",)))
+    assert rolled(decide(state, shared_folders=("/mnt/nfs",))) == {"srv": "db_v2"}
+
+
+@pytest.mark.parametrize("risks", [LOCAL, NO_MOUNT, DATA])
+def test_no_approval_passes_a_restart_that_loses_data(risks):
+    assert is_held(decide(approved(on_nodes(risks, "a"), restarts=True)))
 
 
 @pytest.mark.parametrize(
@@ -144,26 +168,47 @@ def test_tasks_overlap_on_a_mount_only_if_two_share_it_already(
         ("a", 2, {"constraints": ("node.hostname == a",)}, True),
         ("a", 2, {"constraints": ("node.hostname == b",)}, False),
         ("a", 2, {"constraints": ("node.ip == 10.0.0.1",)}, False),
-        ("ab", 2, {}, True),
+        ("ab", 2, {}, False),
         ("ab", 3, {}, False),
         ("ab", 3, {"kind": ServiceMode.GLOBAL}, True),
     ],
 )
 def test_no_task_may_move_to_a_node_without_its_volume(nodes, count, service, passes):
-    state = on_nodes(RestartRisks(has_local_volume=True), nodes, count=count, **service)
+    state = on_nodes(LOCAL, nodes, count=count, **service)
     assert is_held(decide(state)) != passes
 
 
+@pytest.mark.parametrize(("count", "passes"), [(2, True), (3, False)])
+def test_with_one_task_per_node_each_stays_if_no_node_is_free(count, passes):
+    assert is_held(decide(on_nodes(ONE_EACH, "ab", count=count))) != passes
+
+
 def test_slots_with_volumes_of_their_own_could_swap_nodes():
-    risks = RestartRisks(has_local_volume=True, has_mount_per_slot=True)
+    risks = replace(ONE_EACH, has_mount_per_slot=True)
     assert is_held(decide(on_nodes(risks, "ab")))
     assert not is_held(decide(on_nodes(risks, "aa", count=1)))
 
 
 def test_the_cure_names_the_node_with_the_data():
-    (condition,) = decide(on_nodes(RestartRisks(has_local_volume=True), "a")).conditions
+    (condition,) = decide(on_nodes(LOCAL, "a")).conditions
     assert "`node.hostname == a`" in next_step(condition)
     assert "`:ro`" in next_step(condition)
+    assert "approve" not in next_step(condition)
+    assert "shared_folders" not in condition.message  # that is no cure for a named volume
+
+
+@pytest.mark.parametrize("risks", [*ALL, LOCAL])
+def test_the_hold_of_the_next_rotation_is_known_before(risks):
+    service = service_of("srv", "db_v1", restart_risks=risks)
+    state = world_of(document(1), [FIRST], [service])
+    plan = decide(state)
+    (condition,) = plan.conditions
+    assert (condition.state, condition.reason) == (State.SYNCED, Reason.RESTART_UNSAFE)
+    assert not plan.holds
+    assert "change srv" in next_step(condition)
+    assert "approve" not in next_step(condition)
+    safe = (ServiceRule("srv", is_restart_safe=True),)
+    assert decide(state, services=safe).conditions[0].reason == Reason.UP_TO_DATE
 
 
 @pytest.mark.parametrize(("risks", "passes"), [(SET_UP, True), (NO_MOUNT, False)])
@@ -177,9 +222,85 @@ def test_a_database_gets_a_certificate_if_it_keeps_its_data(risks, passes):
 @pytest.mark.parametrize("is_approved", [False, True])
 def test_services_with_one_image_and_mounts_go_one_at_a_time(image, expected, is_approved):
     risks = RestartRisks(image="one", starts_first=is_approved)
-    other = service_of("api", "db_v1", restart_risks=replace(risks, image=image))
+    other = service_of("api", "db_v1", desired_tasks=1, restart_risks=replace(risks, image=image))
     state = approved(world(risks, others=[other]), restarts=is_approved)
     assert sorted(rolled(decide(state))) == expected
+
+
+MEMBER = {"restart_risks": RestartRisks(image="one"), "stops_first": True}
+NO_NODE = {"state": "pending", "node": "", "error": "no suitable node"}
+
+
+def cluster(other_task, *, own_task=None, on="db_v1", **other):
+    """Return the services and tasks of `srv`, and of a member without a secret of the bridge."""
+    services = [
+        service_of("srv", on, desired_tasks=1, **MEMBER),
+        service_of("other", **{"desired_tasks": 1} | MEMBER | other),
+    ]
+    tasks = [task_of(services[0], on, **own_task or {})]
+    if other_task is not None:
+        tasks.append(task_of(services[1], **other_task))
+    return services, tasks
+
+
+def cluster_world(*arguments, labels=None, **fields):
+    secrets = [FIRST, secret_of(2, labels=labels or {})]
+    return world_of(document(2), secrets, *cluster(*arguments, **fields))
+
+
+@pytest.mark.parametrize("task", [None, NO_NODE, {"lost": True}])
+def test_a_member_is_held_while_another_is_missing(task):
+    plan = decide(approved(cluster_world(task), restarts=True))
+    assert is_held(plan)
+    assert "other lacks tasks" in plan.conditions[0].message
+    assert plan.conditions[0].state == State.HELD
+
+
+@pytest.mark.parametrize(("age", "state"), [(5, State.ROLLING), (700, State.HELD)])
+def test_a_member_that_is_starting_is_missing_only_after_the_timeout(age, state):
+    plan = decide(cluster_world({"state": "starting", "created": NOW - age}))
+    assert (rolled(plan), plan.conditions[0].state) == ({}, state)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"own_task": {"state": "failed", "desired_state": "shutdown"}},
+        {"desired_tasks": 0},
+        {"runs_once": True},
+        {"counts_as": ServiceKind.WORKER},
+        {"restart_risks": RestartRisks(image="two")},
+    ],
+)
+def test_no_member_waits_that_is_down_or_whose_sibling_needs_no_task(fields):
+    assert rolled(decide(cluster_world(None, **fields))) == {"srv": "db_v2"}
+
+
+@pytest.mark.parametrize("name", ["srv", "other"])
+def test_restart_safe_takes_a_service_out_of_the_turns(name):
+    rules = (ServiceRule(name, is_restart_safe=True),)
+    assert rolled(decide(cluster_world(None), services=rules)) == {"srv": "db_v2"}
+
+
+def test_a_rollback_waits_for_no_missing_member():
+    state = cluster_world(NO_NODE, on="db_v2", labels=OPEN | failure())
+    assert rolled(decide(state)) == {"srv": "db_v1"}
+
+
+@pytest.mark.parametrize(("age", "passes"), [(4100, False), (5990, True)])
+def test_only_an_expiring_credential_waits_for_no_missing_member(age, passes):
+    secrets = [generation_secret(1, age=age), generation_secret(2, good=False)]
+    services, tasks = cluster(NO_NODE)
+    state = leased_world(secrets, services, {"db_v1": seen(life(age, 6000 - age))})
+    state = replace(state, swarm=replace(state.swarm, tasks=tuple(tasks)))
+    assert is_held(plan_of(desired_of(secrets=[leased("srv")]), state)) != passes
+
+
+def test_replicas_are_held_while_no_node_takes_one_of_them():
+    service = service_of("srv", "db_v1", desired_tasks=3, **MEMBER)
+    tasks = [task_of(service, "db_v1", number=n, slot=n) for n in (1, 2)]
+    tasks.append(task_of(service, "db_v1", number=3, slot=3, **NO_NODE))
+    assert is_held(decide(world_of(document(2), [FIRST, secret_of(2)], [service], tasks)))
 
 
 def test_the_bridge_is_never_held():
@@ -279,7 +400,7 @@ def test_with_a_leased_login_only_the_data_folder_makes_a_database(risks, is_dat
         (UPLOADS, True),
         (replace(NO_MOUNT, starts_first=True), True),
         (DATA, False),
-        (replace(UPLOADS, has_local_volume=True), False),
+        (replace(LOCAL, starts_first=True), False),
     ],
 )
 def test_an_expiring_credential(risks, passes):
