@@ -338,8 +338,9 @@ class Cluster:
         }
 
     def _place(self, task: Json) -> None:
-        """Give a task the node with the fewest tasks."""
-        load = {name: 0 for name, node in self.nodes.items() if _takes_tasks(node)}
+        """Give a task the node with the fewest tasks; its predecessor counts until it has ended."""
+        available = [name for name, node in self.nodes.items() if _takes_tasks(node)]
+        load = {name: 0 for name in available if self._fits(task, name)}
         service = self._store.services.get(task["ServiceID"])
         if service and is_global(service):
             load = {f"n{task['Slot']}": 0}
@@ -354,10 +355,28 @@ class Cluster:
             task["NodeID"] = min(load, key=lambda name: load[name])
             self._keep(task)
             self._set_status(task, "ready" if task["DesiredState"] == "ready" else "starting")
+        elif available:
+            self._set_status(task, "pending", "no suitable node (its placement fits no node)")
         else:
             self._set_status(
                 task, "pending", f"no suitable node ({len(self.nodes)} nodes not available)"
             )
+
+    def _fits(self, task: Json, node_id: str) -> bool:
+        """Return whether a node meets a task's constraints on host names, and ``MaxReplicas``."""
+        placement = task["Spec"].get("Placement")
+        if not placement:
+            return True
+        hostname = self.nodes[node_id]["Description"]["Hostname"]
+        for _, operator, name in map(str.split, placement.get("Constraints", ())):
+            if (name == hostname) != (operator == "=="):
+                return False
+        replicas = sum(
+            other["ServiceID"] == task["ServiceID"] and other.get("NodeID") == node_id
+            for other in self.tasks
+            if other["DesiredState"] in ("ready", "running")
+        )
+        return replicas < (placement.get("MaxReplicas") or inf)
 
     def _set_status(self, task: Json, state: str, error: str = "") -> None:
         task["Status"] = {"Timestamp": self._clock.text, "State": state}
