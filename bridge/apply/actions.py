@@ -30,6 +30,7 @@ from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_templa
 from bridge.apply.key_labels import KeyLabeller
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
+from bridge.apply.new_values import Contained, NewValues, as_recorded
 from bridge.apply.order import PlanSchedule
 from bridge.apply.prechecks import Prechecker
 from bridge.apply.removal import SecretRemover
@@ -53,6 +54,7 @@ from bridge.errors import (
     VaultRefused,
     VaultUnreachable,
 )
+from bridge.model.configuration.desired import Desired
 from bridge.model.content.flaws import describe_flaws
 from bridge.model.content.payload import render_files
 from bridge.model.content.public_keys import write_keys
@@ -72,6 +74,7 @@ from bridge.model.cycle.actions import (
 )
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan
+from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile, read_extra_files
 from bridge.model.stored.leased import split_content_and_lease
@@ -177,6 +180,7 @@ class Applier:
             self._swarm, instance=instance, read_swarm=read_swarm, clock=clock
         )
         self._prechecker = Prechecker(clock)
+        self._new_values: NewValues | None = None
         self.key_labeller = KeyLabeller(vault, self._swarm, clock)
         self.shared_values = SharedValueLabeller(vault, self._swarm, self._digests, clock)
         self.values = IssuedCredentialValues()
@@ -192,6 +196,10 @@ class Applier:
             values=self.values,
             rechecks=rechecks,
         )
+
+    def set_view(self, desired: Desired, world: World) -> None:
+        """Store the inputs of the next plan, in which a new version finds other secrets' values."""
+        self._new_values = NewValues(desired, world, self._digests)
 
     def update_label_copies(self, view: SwarmView, stopping: Callable[[], bool]) -> None:
         """Update the copies of versions' labels; call this before applying a plan for ``view``.
@@ -354,12 +362,19 @@ class Applier:
         if is_resync and (broken := broken_by_template(damage.flaws, fields)):
             message = describe_flaws(broken)
             return self._outcome_for_refused_content(action, Reason.TEMPLATE_FAILED, message)
+        contained: Contained = {}
+        if others := self._new_values:
+            contained = others.contained_in(action, self._read_version)
+            if outcome := others.outcome_if_held(action, contained, self._read_version):
+                return outcome
         prechecked = self._prechecker.labels_or_outcome(action, version, self._read_version)
         if isinstance(prechecked, Outcome):
             return prechecked
         labels = {**action.labels, **lease_labels, **damage.labels, **prechecked}
         labels[KEYS] = write_keys(version.keys)
-        return self._create_secrets_with_history_labels(action, version, labels, comparer)
+        return self._create_secrets_with_history_labels(
+            action, version, labels, comparer, contained
+        )
 
     def _create_secrets_with_history_labels(
         self,
@@ -367,6 +382,7 @@ class Applier:
         version: RenderedVersion,
         labels: dict[str, str],
         comparer: ContentComparer,
+        contained: Contained,
     ) -> Outcome:
         """Create a version's Docker secrets, with labels on how it differs from earlier versions.
 
@@ -384,6 +400,8 @@ class Applier:
         record = FieldComparer(
             action, version.fields, comparer, self._read_version, self._digests
         ).record()
+        named = {name: values for name, values in contained.items() if name in record.dates}
+        record = replace(record, contains=as_recorded(named, action.identity))
         if FIELD_OF in labels:
             record = record.without_unread_fields()  # labels must not grow with their siblings
         if len(text := record.write()) <= _MAX_RECORD_LENGTH:

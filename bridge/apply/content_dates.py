@@ -11,13 +11,13 @@ earlier version is read from Vault.
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import cached_property
 
 from bridge.apply.contents import ContentComparer, FileContents
 from bridge.apply.version_reader import ReadVersion, field_names_in_vault, read_kv_fields
 from bridge.errors import ContentRefused, VaultError, VaultRefused
 from bridge.model.content.fields import comparable_values, leaves_of, maps_and_lists_among
 from bridge.model.content.payload import fields_used, leaves_used, render_files
-from bridge.model.content.values import credential_in, values_in
 from bridge.model.cycle.actions import CreateSecret
 from bridge.model.stored.content_dates import ContentDates, FieldRecord
 from bridge.model.stored.docker_secret import StoredFile
@@ -26,7 +26,8 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import REMADE
 from bridge.model.versions.source import Identity
-from bridge.sources.kv.digests import ValueDigests
+from bridge.sources.kv.digests import Digests, ValueDigests
+from bridge.sources.kv.value_index import ValueIndex
 
 
 def content_dates_of(
@@ -308,12 +309,22 @@ class FieldComparer:
         """Return for each field that lost its value which field has it now; None if none has."""
         # All the path's fields count, since another secret or swarm may read any of them.
         # A URL that has only changed its host still has its own password.
-        name_by_value = {v: name for name, text in self._values.items() for v in values_in(text)}
-        return {
-            name: name_by_value.get(former[name]) or name_by_value.get(credential_in(former[name]))
-            for name in names.intersection(former)
-            if former[name] != self._values.get(name)
-        }
+        holders = {}
+        for name in names.intersection(former):
+            if former[name] != self._values.get(name):
+                value = self._digests.digest_of(name, former[name])
+                keeping = self._index.keeping(value, self._new.get(name))
+                holders[name] = max((holder for holder, _ in keeping), default=None)
+        return holders
+
+    @cached_property
+    def _new(self) -> Digests:
+        known = self._digests.known(self._action.identity) or {}
+        return {name: known[name] for name in self._values if name in known}
+
+    @cached_property
+    def _index(self) -> ValueIndex[str]:
+        return ValueIndex(self._new.items())
 
     def _holders_by_files(
         self, version: SecretVersion, is_equal: Mapping[str, bool]

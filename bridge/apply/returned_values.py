@@ -4,10 +4,10 @@ Say that version 2 replaces a leaked `STRIPE_KEY`. A colleague then changes `MAI
 of version 1, and writes all of it as version 3. Its `STRIPE_KEY` is held, and stays so in later
 versions, since the write that brought the value back is judged, and not the latest one.
 
-A write that only takes one earlier write back is deliberate, and passes.
+A write that only takes one earlier write back is deliberate, and passes. But nobody can mean to
+undo a write that Vault has lost in a restore: any patch then brings the other fields' old values.
 """
 
-import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import pairwise
@@ -17,13 +17,11 @@ from bridge.apply.version_reader import ReadVersion
 from bridge.errors import VaultRefused
 from bridge.model.content.flaws import DamageSign, Flaw
 from bridge.model.content.payload import leaves_used
-from bridge.model.content.values import is_user_or_host
 from bridge.model.cycle.actions import CreateSecret
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.source import Identity
-from bridge.sources.kv.digests import Digests, FieldDigest, ValueDigests, time_of_write
-
-_CREDENTIAL_NAME = re.compile(r"pass|pwd?$|secret|token|key|pin$", re.IGNORECASE)
+from bridge.sources.kv.digests import Digests, ValueDigests, time_of_write
 
 
 class ReturnedValues:
@@ -44,10 +42,12 @@ class ReturnedValues:
         if not action.predecessors or action.content.lease or not self._has_other_fields():
             return []
         used = leaves_used(action.content, self._new)
-        names = {name for name in used if _may_have_been_revoked(name, self._new[name])}
+        names = {name for name in used if self._new[name].is_credential}
         for version in (*action.predecessors, *action.in_use):
             names -= self._fields_with_value_in(version, names)
-        returned = filter(self._is_from_old_copy, sorted(names))
+        returned = (
+            n for n in sorted(names) if self._is_from_backup(n) or self._is_from_old_copy(n)
+        )
         return [Flaw(sign=DamageSign.RETURNED, file="", field=name) for name in returned]
 
     def _has_other_fields(self) -> bool:
@@ -68,6 +68,30 @@ class ReturnedValues:
             if file in stored and self._files.has_same_value(stored[file], file):
                 names |= leaves_used(content, self._new)
         return names
+
+    def _is_from_backup(self, name: str) -> bool:
+        """Return whether a field has the value that a write had replaced which Vault has lost."""
+        for version in filter(self._is_lost, self._action.earlier_content.versions):
+            lost = version.identity
+            replaced_at = version.fields.dates.get(name) if version.fields else lost.created
+            before = (
+                w for w in self._action.earlier_writes if time_of_write(w) < time_of_write(lost)
+            )
+            backup = max(before, key=time_of_write, default=None)
+            if not (replaced_at and backup and version.counts_as_working):
+                continue
+            is_replaced = time_of_write(backup) < parse_nanoseconds(replaced_at)
+            if is_replaced and self._has_new_value(self._digests_of(backup) or {}, name):
+                return True
+        return False
+
+    def _is_lost(self, version: SecretVersion) -> bool:
+        old, new = version.identity, self._action.identity
+        if old == new or (old.source, old.path_created) != (new.source, new.path_created):
+            return False
+        # A restored path counts on from its backup, and so gives the lost numbers out again.
+        is_reused = any(w.version == old.version and w != old for w in self._action.earlier_writes)
+        return version.is_lost_in_restore or is_reused or old.version >= new.version
 
     def _is_from_old_copy(self, name: str) -> bool:
         # Find the write that gave the field its value.
@@ -108,13 +132,6 @@ class ReturnedValues:
             with suppress(VaultRefused):  # it is deleted, or its path has left the policy
                 self._read(identity)
         return self._digests.known(identity)
-
-
-def _may_have_been_revoked(name: str, digest: FieldDigest) -> bool:
-    """Return False for a user name, or a setting such as `LOG_LEVEL=info`, which often return."""
-    if is_user_or_host(name) or not digest.contained:
-        return False
-    return digest.credential not in digest.short or bool(_CREDENTIAL_NAME.search(name))
 
 
 def _only_undoes_one_write(changed: set[str], written: Digests, earlier: Sequence[Digests]) -> bool:

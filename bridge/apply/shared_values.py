@@ -5,7 +5,7 @@ a comparison is due: a label is missing or pending, or the versions in use have 
 restart or an idle `sync` reads no value.
 
 While Vault is away, a result stays pending. A single version that cannot be read holds up no
-rotation (I8): the label then says that the comparison is incomplete.
+rollout (I8): the label then says that the comparison is incomplete, and the former values are kept.
 """
 
 from collections.abc import Callable

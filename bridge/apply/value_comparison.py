@@ -1,29 +1,30 @@
 """Compares each secret's former values with the other secrets' versions in use, by their digests.
 
-A version has a value if its secret reads a field, a leaf of nested JSON or a URL with it. User
-names, hosts and short values are compared only within one path.
+A version has a value if its secret reads a field that contains it. User names, hosts and short
+values are compared only within one path.
 
 Where a digest is unknown, the label's earlier result counts: a place stays in it for as long as a
 version in use has that field with the same date.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
 from bridge.model.configuration.desired import Desired
 from bridge.model.content.payload import leaves_used
-from bridge.model.content.values import is_user_or_host
 from bridge.model.cycle.actions import CreateSecret
 from bridge.model.cycle.world import World
+from bridge.model.reasons import GONE_FROM_VAULT
 from bridge.model.stored.replaced import ReplacedVersion
+from bridge.model.stored.same_content import replaced_fields
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.shared_values import Holder, SharedValues, stored_shared_values
 from bridge.model.swarm.view import group_by_key
-from bridge.model.versions.documents import KvDocument
+from bridge.model.versions.documents import KvDocument, Unreadable
 from bridge.model.versions.source import HAND_MADE_VERSION, Identity, Source
 from bridge.sources.kv.digests import Digests, FieldDigest, ValueDigests
+from bridge.sources.kv.value_index import ValueIndex
 
 _MAX_HOLDERS = 3
 """The places that a label names for one value. Hundreds of paths may share a token."""
@@ -50,10 +51,11 @@ class _Rotation:
 
 @dataclass(frozen=True, slots=True)
 class _Index:
-    """The fields in use by the digest of each value in them, and the versions without digests."""
+    """The fields in use, and the versions without digests: those that Vault has, and has lost."""
 
-    fields: Mapping[bytes, Sequence[tuple[SecretVersion, str]]]
+    fields: ValueIndex[tuple[SecretVersion, str]]
     unknown: Sequence[SecretVersion]
+    lost: Sequence[SecretVersion]
 
 
 class ValueComparison:
@@ -93,7 +95,7 @@ class ValueComparison:
             needed += [each.identity for id_, each in rotation.formers.items() if id_ in ids]
             needed.append(newest.identity)
         if needed:
-            needed += [version.identity for version in self._in_use]
+            needed += map(self._stand_in_for, self._in_use)
         return (each for each in filter(None, needed) if self._digests.known(each) is None)
 
     def changed_results(self, *, is_final: bool) -> Iterator[tuple[SecretVersion, SharedValues]]:
@@ -102,9 +104,9 @@ class ValueComparison:
         Args:
             is_final: Whether the versions without digests cannot be read.
         """
-        rotations = list(self._rotations())
-        index = self._new_index() if rotations else _Index({}, ())
-        for newest, rotation in rotations:
+        index = None
+        for newest, rotation in self._rotations():
+            index = index or self._new_index()
             result = self._compare(rotation, index, is_final=is_final)
             if result != stored_shared_values(newest):
                 yield newest, result
@@ -115,13 +117,15 @@ class ValueComparison:
         if not earlier or action.content.lease or not self._has_others(action.secret):
             return None
         formers = self._formers(earlier, earlier[0])
-        # It replaces further values of each earlier version.
+        # It replaces further values of each earlier version, unless none of those is left.
         before = stored_shared_values(earlier[0]) or SharedValues()
+        settled = {v.id for v in earlier if _has_no_value_left(v, earlier[0])}
+        uncompared = formers.keys() - (settled - before.uncompared.keys())
         rotation = _Rotation(
             secret=action.secret,
             newest=action.identity,
             formers=formers,
-            before=replace(before, uncompared=dict.fromkeys(formers, "")),
+            before=replace(before, uncompared=dict.fromkeys(uncompared, "")),
         )
         return self._compare(rotation, self._index, is_final=False) if formers else None
 
@@ -169,16 +173,44 @@ class ValueComparison:
         return self._new_index()
 
     def _new_index(self) -> _Index:
-        fields, unknown = defaultdict(list), []
+        fields, unknown, lost = [], [], []
         for version in self._in_use:
-            digests = self._digests.known(version.identity)
-            if digests is None:
+            identity = self._stand_in_for(version)
+            digests = self._digests.known(identity) if identity else None
+            if digests is not None:
+                names = self._fields_read(version.secret, version, digests)
+                fields += [((version, name), digests[name]) for name in names]
+            elif identity and version.secret in self._contents:
                 unknown.append(version)
                 continue
-            for name in self._fields_read(version.secret, version, digests):
-                for digest in digests[name].contained:
-                    fields[digest].append((version, name))
-        return _Index(fields, unknown)
+            if digests is None or not self._has_all_values(identity, version):
+                lost.append(version)
+        return _Index(ValueIndex(fields), unknown, lost)
+
+    def _stand_in_for(self, version: SecretVersion) -> Identity | None:
+        """Return the write to compare for a version in use; None if Vault has none left.
+
+        Once Vault has destroyed or trimmed a version, the next one has the values that it kept.
+        """
+        identity, source = version.identity, version.identity.source
+        if self._digests.known(identity) is not None:
+            return identity
+        document = self.vault.result_for(source)
+        if not isinstance(document, KvDocument):
+            is_gone = isinstance(document, Unreadable) and document.reason in GONE_FROM_VAULT
+            return None if is_gone else identity
+        readable = source.versions(document, self.vault.as_of)
+        return min((each for each in readable if each >= identity), default=None)
+
+    def _has_all_values(self, write: Identity | None, version: SecretVersion) -> bool:
+        """Return whether the labels show that a stand-in has each value of a version."""
+        if write == version.identity:
+            return True
+        versions = self.swarm.versions_of(version.instance, version.secret)
+        # A field of `files: all` gets a version only if it changes.
+        is_unchanged = bool(version.field_of) and version is versions[0]
+        later = next((each for each in versions if each.identity == write), None)
+        return is_unchanged or (later is not None and replaced_fields(version, later) is None)
 
     def _fields_read(self, secret: str, version: SecretVersion | None, known: Digests) -> set[str]:
         if version and version.fields:
@@ -190,25 +222,29 @@ class ValueComparison:
         if not self._has_others(rotation.secret):
             return SharedValues()
         unknown = next((_name_of(v) for v in index.unknown if v.secret != rotation.secret), None)
+        lost = next((_name_of(v) for v in index.lost if v.secret != rotation.secret), None)
         holders: set[Holder] = set()
         uncompared = {}
         for former_id, former in rotation.formers.items():
             digests = self._digests.known(former.identity) if former.identity else None
             holders.update(self._holders(rotation, former_id, digests or {}, index))
             unread = former.name if digests is None else unknown
-            if unread is None:
+            if unread is None and lost is None:
                 continue
             earlier = (h for h in rotation.before.holders if h.former_id == former_id)
             lasting = list(map(self._by_date, earlier))
             holders.update(filter(None, lasting))
             # The value may have gone from a place in the label to one that is unknown.
-            if former_id in rotation.before.uncompared or None in lasting:
+            if unread and (former_id in rotation.before.uncompared or None in lasting):
                 uncompared[former_id] = (
                     unread if is_final else rotation.before.uncompared.get(former_id, "")
                 )
         is_pending = not all(uncompared.values())
         return SharedValues(
-            holders=_first_few(holders), is_pending=is_pending, uncompared=uncompared
+            holders=_first_few(holders),
+            is_pending=is_pending,
+            uncompared=uncompared,
+            lost=(lost,) if lost else (),
         )
 
     def _holders(
@@ -219,24 +255,20 @@ class ValueComparison:
             value = digests[name]
             if value == newest.get(name):
                 continue
-            for digest in {value.whole, value.credential}:
-                for version, field in index.fields.get(digest, ()):
-                    if former.identity and version.identity.source == former.identity.source:
-                        counts = field != name  # ``freed_fields`` follows a field within its path
-                    else:
-                        copy = (self._digests.known(version.identity) or {})[field]
-                        counts = _is_credential(digest, name, value) and (
-                            _is_credential(digest, field, copy)
-                        )
-                    if counts and version.secret != rotation.secret:
-                        yield Holder(
-                            is_leaving=self._is_leaving(version, field),
-                            former_id=former_id,
-                            former_field=name,
-                            path=version.identity.source.full_path,
-                            field=field,
-                            since=_date_of(field, version),
-                        )
+            for (version, field), copy in index.fields.keeping(value, newest.get(name)):
+                if former.identity and version.identity.source == former.identity.source:
+                    counts = field != name  # ``freed_fields`` follows a field within its path
+                else:
+                    counts = _is_shared_across_paths(value, copy)
+                if counts and version.secret != rotation.secret:
+                    yield Holder(
+                        is_leaving=self._is_leaving(version, field),
+                        former_id=former_id,
+                        former_field=name,
+                        path=version.identity.source.full_path,
+                        field=field,
+                        since=_date_of(field, version),
+                    )
 
     def _is_leaving(self, version: SecretVersion, field: str) -> bool:
         newest = self.swarm.versions_of(version.instance, version.secret)[0]
@@ -261,9 +293,15 @@ def _is_from_kv(version: SecretVersion) -> bool:
     return not (version.leased or version.identity.is_hand_made)
 
 
-def _is_credential(digest: bytes, name: str, field: FieldDigest) -> bool:
-    """Return whether a value in a field is compared across paths. `DB_HOST` may have a URL."""
-    return digest not in field.short and not (digest == field.whole and is_user_or_host(name))
+def _is_shared_across_paths(value: FieldDigest, copy: FieldDigest) -> bool:
+    """Return False if two fields have only a name or a short password in common."""
+    is_within = value.sought in copy.pieces or copy.sought in value.pieces
+    return value.is_distinctive and copy.is_distinctive and is_within
+
+
+def _has_no_value_left(version: SecretVersion, successor: SecretVersion) -> bool:
+    replaced = replaced_fields(version, successor)
+    return bool(version.unused) and replaced is not None and replaced.is_whole
 
 
 def _date_of(field: str, version: SecretVersion) -> str:

@@ -58,6 +58,12 @@ class Context:
         instance = self.instance
         return tuple(version for version in self.swarm.versions if version.instance == instance)
 
+    @cached_property
+    def failed_versions(self) -> Mapping[Source, Sequence[SecretVersion]]:
+        """The KV versions on which a service has failed, by their path."""
+        failed = (v for v in self.own_versions if v.quarantines and v.failed_service_ids)
+        return group_by_key((v.identity.source, v) for v in failed if not v.leased)
+
     @property
     def is_state_config_lost(self) -> bool:
         """Whether the state config is missing, although versions of this instance exist."""

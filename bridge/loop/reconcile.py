@@ -362,6 +362,7 @@ class Reconciler:
             self._applier.update_label_copies(world.swarm, self._must_not_act)
             self._applier.key_labeller.fill_in(cycle.resolved.desired, world, self._must_not_act)
             self._applier.shared_values.update(cycle.resolved.desired, world, self._must_not_act)
+            self._applier.set_view(cycle.resolved.desired, world)
             outcomes = self._applier.apply(due, self._must_not_act)
             self.observer.invalidate_cache_after_actions(outcomes)
             self._copy_new_labels_at_once(outcomes)

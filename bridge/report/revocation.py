@@ -1,97 +1,76 @@
-"""Says which former values may be revoked, for ``status``, the page and the log.
-
-``wait`` words the same outcomes, so none of them allows what another forbids.
-"""
+"""Words the answers on former values, for ``status``, the page and the log."""
 
 from collections.abc import Iterator, Sequence
-from itertools import dropwhile
 
-from bridge.decide.status.outcome.answer import (
-    are_all_successors_tested,
-    current_outcome,
-    guesses_behind,
-)
+from bridge.decide.status.outcome.answer import former_values_of, guesses_behind
 from bridge.model.cycle.conditions import Condition
-from bridge.model.reasons import State
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.names import abbreviated_list
+from bridge.model.versions.former_value import Answer, Doubt, FormerValue
 from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import VersionName
 from bridge.report.vault_status.explanation import UNTESTED
-from bridge.report.vault_status.field_changes import shared_values_text, unread_versions_text
+from bridge.report.vault_status.field_changes import doubt_text, unread_versions_text
+
+STILL_NEEDED = (Doubt.IN_USE, Doubt.SHARED)
 
 
-def revocation_advice(condition: Condition, values: str) -> str:
-    """Return the sentence on whether to revoke a secret's unused values, which ``values`` names."""
-    outcome = current_outcome(condition)
-    if outcome is None or not outcome.is_finished:
-        return f"The latest rotation is not confirmed, so do not revoke {values} yet."
-    if not are_all_successors_tested(condition):
-        return f"{UNTESTED}: test it before you revoke {values}."
-    if outcome.fields and outcome.fields.unread:
-        return f"You can revoke {values}, but {unread_versions_text(outcome.fields)}."
-    return f"You can revoke {values}."
+def revocation_advice(value: FormerValue, values: str) -> str:
+    """Return the sentence on whether to revoke an unused value, which ``values`` names."""
+    if value.doubt and value.answer == Answer.KEEP:
+        return f"Do not revoke {values} yet: {doubt_text(value.doubt, value.changes)}."
+    lost = f" But {unread_versions_text(value.changes.lost)}." if value.changes.lost else ""
+    if value.answer == Answer.TEST_FIRST:
+        return f"{UNTESTED}: test it before you revoke {values}.{lost}"
+    return f"You can revoke {values}.{lost}"
 
 
 def revocation_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     """Yield the former values that services may still need, and then those that are unused."""
-    needed = [_full_name(c, name) for c in conditions for name in _former_versions_still_needed(c)]
-    if needed:
+    former = [
+        (condition, value) for condition in conditions for value in former_values_of(condition)
+    ]
+    if needed := [
+        _full_name(c, value.version) for c, value in former if value.doubt == Doubt.IN_USE
+    ]:
         pronoun = "them" if needed[1:] else "it"
         yield f"Do not revoke {abbreviated_list(needed)} yet. Services may still need {pronoun}."
-    for condition in conditions:
-        yield from _lines_on_other_secrets(condition)
-    freeing = [condition for condition in conditions if condition.freed]
-    by_advice = group_by_key((revocation_advice(c, "these values"), c) for c in freeing)
+    shared = {c.name: value.changes for c, value in former if value.doubt == Doubt.SHARED}
+    for name, changes in shared.items():
+        yield f"{name}: {doubt_text(Doubt.SHARED, changes)}. Do not revoke it."
+
+    unused = [(c, value) for c, value in former if value.doubt not in STILL_NEEDED]
+    by_advice = group_by_key((revocation_advice(v, "these values"), (c, v)) for c, v in unused)
     for advice, alike in by_advice.items():
-        unused = [name for condition in alike for name in _unused_values(condition)]
-        names = abbreviated_list(unused, rest=" (`status --json` lists all as `unused`)")
+        names = abbreviated_list(_names(alike), rest=" (`status --json` lists all as `former`)")
         yield f"Unused: {names}. {advice}"
-    yield from _warnings_of_only_copies(freeing)
-    for condition in freeing:
+    yield from _warnings_of_only_copies([value for _, value in unused])
+    for condition in {condition.name: condition for condition, _ in unused}.values():
         for guess in guesses_behind(condition):
             yield f"{condition.name}: {guess.text}. Read its log before you revoke anything."
 
 
-def _lines_on_other_secrets(condition: Condition) -> Iterator[str]:
-    outcome = current_outcome(condition)
-    changes = outcome.fields if outcome and outcome.is_finished else None
-    if changes and changes.moved:
-        yield f"{condition.name}: {shared_values_text(changes)}. Do not revoke it."
-    if changes and changes.unread:
-        yield f"{condition.name}: {unread_versions_text(changes)}."
-
-
-def _warnings_of_only_copies(conditions: Sequence[Condition]) -> Iterator[str]:
+def _warnings_of_only_copies(unused: Sequence[FormerValue]) -> Iterator[str]:
     """Keep "unused" from reading as "remove it": it may be the key to last year's data."""
-    freed = (name for condition in conditions for name, _ in condition.freed)
-    if hand_made := [name.short for name in freed if name.number == HAND_MADE_VERSION]:
+    names = dict.fromkeys(value.version for value in unused if value.is_marked)
+    if hand_made := [name.short for name in names if name.number == HAND_MADE_VERSION]:
         yield (
             f"Vault may lack the value of {abbreviated_list(hand_made)}."
             " Keep such a Docker secret while any data needs that value."
         )
 
 
-def _unused_values(condition: Condition) -> Iterator[str]:
-    if whole := [_full_name(condition, name) for name, fields in condition.freed if not fields]:
-        yield ", ".join(whole)
-    for name, fields in condition.unused_fields:
-        yield f"{' and '.join(fields)} of {_full_name(condition, name)}"
-
-
-def _former_versions_still_needed(condition: Condition) -> list[VersionName]:
-    outcome = current_outcome(condition)
-    is_finished = outcome.is_finished if outcome else condition.state == State.SYNCED
-    if is_finished or not condition.services:
-        return []
-    if condition.leases or condition.has_lost_credential or (outcome and not outcome.fields):
-        return []  # the bridge revokes these itself
-    newest = condition.vault_version or max(condition.versions, default=None)
-    kept = condition.version_names or map(VersionName, condition.versions)
-    former = [name for name in kept if name.number not in (newest, *condition.unused)]
-    in_use = {condition.running_version, *(service.version for service in condition.services)}
-    # Once all services have the newest version, any former one may be their rollback target.
-    return list(dropwhile(lambda name: name.number not in in_use, former)) or former
+def _names(unused: Sequence[tuple[Condition, FormerValue]]) -> list[str]:
+    """Return a name for each version's values that one write has replaced, with that write."""
+    names = []
+    for alike in group_by_key(((c.name, v.version, v.write), (c, v)) for c, v in unused).values():
+        condition, first = alike[0]
+        name = _full_name(condition, first.version)
+        count = sum(value.version == first.version for value in condition.delivery.former)
+        if not (first.is_whole and count == len(alike)):
+            name = f"{' and '.join(value.field for _, value in alike)} of {name}"
+        names.append(f"{name} (replaced by version {first.write})")
+    return names
 
 
 def _full_name(condition: Condition, name: VersionName) -> str:

@@ -119,6 +119,7 @@ def test_status_as_text_and_as_json(lab: Lab) -> None:
         "running_name": None,
         "unused_names": [],
         "unused_fields": {},
+        "former": [],
         "tested": False,
         "stale_deploy": None,
         "unused": [],

@@ -1623,7 +1623,9 @@ def test_no_field_is_called_unused_by_a_number_that_a_recreated_path_has_in_use(
     model.cycles_come_to_rest()
     current, former = model.look().versions_of("default", "db")
     assert (current.identity.version, former.identity.version, bool(former.unused)) == (1, 1, True)
-    assert not any(condition.freed for condition in model.plan.conditions)
+    assert not any(
+        condition.unused or condition.unused_fields for condition in model.plan.conditions
+    )
 
 
 def test_an_alias_waits_for_a_service_that_a_deploy_took_back_just_after_its_bake():

@@ -9,10 +9,11 @@ from bridge.errors import VaultUnreachable
 from bridge.model.configuration.desired import Format, Retain
 from bridge.model.reasons import Reason
 from bridge.model.versions.labels import FIELDS, SHARED
-from bridge.report.revocation import revocation_advice, revocation_lines
+from bridge.report.revocation import revocation_lines
 from bridge.servers.label_writes import write_labels
 from tests.model.harness.operated import entry
 from tests.model.harness.several_fields import Waiting, assert_frees_nothing, revocable
+from tests.model.harness.status import Status
 from tests.support.rollout_rules import serial_rollout
 
 OLD, NEW = "leaked/p@ssword", "second-password"
@@ -70,7 +71,12 @@ def assert_names(site, place):
     assert_frees_nothing(result)
     assert place in result["text"]
     assert place in site.advice_of_status
-    assert not site.condition("key").freed
+    assert_lists_nothing(site)
+
+
+def assert_lists_nothing(site):
+    assert not site.condition("key").unused
+    assert not site.condition("key").unused_fields
 
 
 def assert_frees_the_key(site, number=1):
@@ -155,6 +161,8 @@ def test_a_record_with_nested_json_as_one_field_still_opens(db, freed):
         ({"DB_HOST": URL}, "DB_HOST"),
         ({"jdbc": f"jdbc:postgresql://db/shop?user=shop&password={OLD}"}, "jdbc"),
         ({"text": json.dumps({"urls": [URL]})}, "text"),
+        ({"JAVA_OPTS": f"-Xmx1g -Ddb.password={OLD} -Dx=y"}, "JAVA_OPTS"),
+        ({"DB_HOST": f"Server=db;Pwd={OLD};"}, "DB_HOST"),
     ],
 )
 @pytest.mark.parametrize("restarts", [False, True])
@@ -171,6 +179,30 @@ def test_a_value_is_unused_only_once_no_other_path_has_it(other, place, restarts
     site.settle()
     assert_frees_the_key(site)
     assert site.condition("key").unused == (1,)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "postgres://postgres:another-one@postgres:5432/postgres",
+        "jdbc:postgresql://postgres.internal/postgres?user=postgres&ssl=true",
+        "POSTGRES_USER=postgres\nPOSTGRES_DB=postgres",
+        "postgresql postgres_data postgres-primary",
+    ],
+)
+def test_a_user_a_host_a_database_and_a_longer_word_keep_no_password_in_use(text):
+    paths = {"app": {"key": "postgres"}, "other": {"copy": text}}
+    site = Site(entry("key", "app"), entry("copy", "other"), **paths)
+    site.rotate("app", key=NEW)
+    assert_frees_the_key(site)
+
+
+@pytest.mark.parametrize(("options", "is_kept"), [(f"-Dpw={NEW}", True), (f"-Dpw={OLD} -X", False)])
+def test_options_are_not_freed_while_a_secret_has_the_password_they_lost(options, is_kept):
+    paths = {"app": {"key": f"-Dpw={OLD}"}, "other": {"copy": OLD}}
+    site = Site(entry("key", "app"), entry("copy", "other"), **paths)
+    site.rotate("app", key=options)
+    assert ("copy of kv/other" in site.wait()["text"]) == is_kept
 
 
 def test_the_password_of_a_replaced_url_is_followed_too():
@@ -209,7 +241,7 @@ def test_only_the_shared_field_of_a_write_is_kept():
     site.rotate("app", key="second-key", mail=NEW)
     assert_frees_nothing(site.wait())
     assert revocable(site.wait("key")) == {("key", 1)}
-    assert [fields for _, fields in site.condition("key").freed] == [("key",)]
+    assert [fields for _, fields in site.condition("key").unused_fields] == [("key",)]
 
 
 def test_wait_goes_on_while_the_other_copy_is_being_replaced():
@@ -258,20 +290,28 @@ def test_the_other_place_outlasts_pruning_destruction_and_a_restart():
     assert "copy of kv/other" in result["text"]
 
 
-@pytest.mark.parametrize("path", ["app", "other"])
-def test_a_version_that_cannot_be_read_is_named_and_holds_nothing_up(path):
+@pytest.mark.parametrize(("path", "code"), [("app", 3), ("other", 0)])
+def test_a_destroyed_version_is_named_and_blocks_only_its_own_path(path, code):
     site = two_paths()
     site.restart()
     site.patch("app", key=NEW)
     site.vault.destroy(path, 1)
     site.settle()
-    assert site.wait()["exit_code"] == 0
-    condition = site.condition("key")
-    delivery = replace(condition.delivery, has_precheck=True, files_with_successors=())
-    tested = replace(condition, delivery=delivery)
-    for text in (site.wait()["text"], site.advice_of_status, revocation_advice(tested, "it")):
+    assert site.wait()["exit_code"] == code
+    summary = Status(site.desired, site.former, site.plan).rows["key"].summary
+    for text in (site.wait()["text"], site.advice_of_status, summary):
         assert f"could not read version 1 of kv/{path}" in text
-    assert not site.condition("key").freed
+    assert bool(site.condition("key").unused) == (code == 0)
+
+
+def test_a_later_write_stands_in_for_a_destroyed_version_in_use():
+    site = two_paths()
+    site.run("pause copy")
+    site.rotate("other", note="a write of another field")
+    site.vault.destroy("other", 1)
+    site.restart()
+    site.rotate("app", key=NEW)
+    assert_names(site, "copy of kv/other")
 
 
 def test_nothing_is_unused_while_vault_keeps_the_comparison_open():
@@ -282,13 +322,13 @@ def test_nothing_is_unused_while_vault_keeps_the_comparison_open():
     site.vault.away = True
     site.seconds_pass(60)
     assert site.has(NEW)
-    assert not site.condition("key").freed
+    assert_lists_nothing(site)
     site.vault.away = False
     site.seconds_pass(60)
     assert_frees_the_key(site)
 
 
-def test_one_path_that_fails_holds_no_other_up():
+def test_a_path_that_fails_holds_up_no_rollout_but_frees_nothing():
     site = two_paths({"copy": "another-password"})
     read = site.vault.read_version
 
@@ -300,7 +340,9 @@ def test_one_path_that_fails_holds_no_other_up():
     site.vault.read_version = failing
     site.restart()
     site.rotate("app", key=NEW)
+    assert_frees_nothing(site.wait())
     assert "could not read version 1 of kv/other" in site.wait()["text"]
+    assert "Do not revoke" in site.advice_of_status
     site.vault.read_version = read
     site.seconds_pass(310)
     assert_frees_the_key(site)

@@ -75,15 +75,16 @@ def test_a_first_version_a_typo_a_rotation_a_leak_and_a_dropped_field(form):
     assert app.wait()["exit_code"] == 3
 
 
-def test_values_that_cannot_be_compared_count_as_replaced():
+def test_a_value_that_cannot_be_compared_is_freed_only_by_name():
     app = App("dotenv")
     app.patch("app", STRIPE_KEY="stripe-2")
     app.vault.destroy("app", 1)
     app.settle()
     result = app.wait()
-    assert (result["exit_code"], result["fields"]["not_compared"]) == (0, tuple(FIRST))
+    assert_frees_nothing(result)
+    assert result["fields"]["not_compared"] == tuple(FIRST)
     assert "not compared" in result["text"]
-    assert "only what you have replaced of version 1" in result["text"]
+    assert "only what you have replaced of version 1" in app.wait("STRIPE_KEY")["text"]
 
     app.patch("app", STRIPE_KYE="stripe-3")
     app.vault.destroy("app", 2)
@@ -100,7 +101,7 @@ def test_a_field_that_a_patch_brings_back_is_no_misspelling():
     assert (result["exit_code"], revocable(result)) == (0, {("DB_PASSWORD", 1)})
 
 
-@pytest.mark.parametrize(("form", "code"), [("dotenv", 3), ("template", 0), ("field", 0)])
+@pytest.mark.parametrize(("form", "code"), [("dotenv", 3), ("template", 3), ("field", 0)])
 def test_without_a_record_only_named_fields_can_be_judged(form, code):
     app = App(form)
     app.rotate("app", STRIPE_KEY="stripe-2")

@@ -6,12 +6,12 @@ from dataclasses import asdict, replace
 from math import inf
 
 from bridge import encode
+from bridge.decide.status.outcome.joined import changes_of_write, doubt_about, is_tested
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
 from bridge.model.versions.outcome import FieldChanges, FreedValue, VersionOutcome
 from bridge.report.vault_status.explanation import ASK_OPERATORS, KEEP_FORMER_VALUE, UNTESTED
 from bridge.report.vault_status.field_changes import (
-    changes_of_write,
     join_with_and,
     sentences_on_fields,
 )
@@ -170,9 +170,7 @@ def with_untested_values_held(goal: WaitGoal, verdicts: Verdicts) -> Verdicts:
     held = {}
     for key, verdict in verdicts.items():
         asked = (name for name in _changed_fields(verdict) if name in changes.replaced)
-        untested = [
-            name for name in asked if not (verdict.outcome and verdict.outcome.has_tested({name}))
-        ]
+        untested = [name for name in asked if not is_tested(_outcomes({key: verdict}), [name])]
         if not untested:
             continue
         # A field that was not compared may still have its former value.
@@ -212,7 +210,7 @@ def closing_lines(goal: WaitGoal, verdicts: Verdicts, waited: float = 0.0) -> It
     else:
         outcome = "failed" if wait_exit_code(verdicts) == Exit.ROLL_FAILED else "is not confirmed"
         keep_former = all(verdict.keep_former for verdict in verdicts.values())
-        warning = f" {KEEP_FORMER_VALUE}." if keep_former else ""
+        warning = f" {_warning_to_keep_values(verdicts)}." if keep_former else ""
         yield f"{goal.awaited_text} {outcome}.{warning}"
         unfinished = {key: v for key, v in verdicts.items() if EXIT_CODES[v.result]}
         alike: dict[str, list[str]] = {}
@@ -239,6 +237,18 @@ def _note_on_first_start_copies(verdicts: Verdicts) -> Iterator[str]:
             " Before you revoke that one, change whatever reads it there by `docker exec`, such as"
             " a backup."
         )
+
+
+def _warning_to_keep_values(verdicts: Verdicts) -> str:
+    """Name the fields if only some must be kept, since ``status`` frees the others."""
+    outcomes = _outcomes(verdicts)
+    changes = changes_of_write(outcomes)
+    changed = sorted({*changes.replaced, *changes.moved})
+    kept = [name for name in changed if doubt_about(name, outcomes)]
+    has_all_answers = all(v.outcome or not EXIT_CODES[v.result] for v in verdicts.values())
+    if has_all_answers and 0 < len(kept) < len(changed):
+        return f"{KEEP_FORMER_VALUE} of {join_with_and(kept)}"
+    return KEEP_FORMER_VALUE
 
 
 def _advice_lines(verdicts: Verdicts, *, already_said: str = "") -> Iterator[str]:
@@ -273,8 +283,12 @@ def _warnings_of_earlier_writes(verdicts: Verdicts) -> Iterator[str]:
         yield f"An earlier write to {names} is not confirmed: revoke nothing of that."
 
 
+def _outcomes(verdicts: Verdicts) -> list[VersionOutcome]:
+    return [verdict.outcome for verdict in verdicts.values() if verdict.outcome]
+
+
 def _changes(goal: WaitGoal, verdicts: Verdicts) -> FieldChanges:
-    return changes_of_write(filter(None, (v.outcome for v in verdicts.values())), goal.fields)
+    return changes_of_write(_outcomes(verdicts), goal.fields)
 
 
 def warning_if_awaited_write_is_old(goal: WaitGoal, waited: float = 0.0) -> str:
@@ -310,18 +324,9 @@ def _rotations(goal: WaitGoal, verdicts: Verdicts) -> dict[tuple[str, str], Vers
             rotations[key] = replace(
                 outcome,
                 fields=FieldChanges.of(replaced=replaced),
-                tested=outcome.has_tested(replaced),
                 freed=tuple(value for value in values if value.fields),
-                former_version=outcome.former_version or _only_earlier_version(verdict),
             )
     return rotations if wait_exit_code(verdicts) == Exit.DONE else {}
-
-
-def _only_earlier_version(verdict: WaitVerdict) -> int | None:
-    """Return 1 if v2 has brought a new value so soon that v1 had not stayed up yet; else None."""
-    origin = verdict.status.since if verdict.status else None
-    is_named = verdict.outcome is None or verdict.outcome.freed
-    return 1 if origin and origin.version - 1 == 1 and not is_named else None
 
 
 def _former_name(secret: str, outcome: VersionOutcome) -> str:
@@ -346,7 +351,7 @@ def result_as_json(goal: WaitGoal, verdicts: Verdicts) -> dict[str, object]:
         "may_revoke": sorted(
             {_former_name(name, o) for (_, name), o in rotations.items() if o.former_version}
         ),
-        "tested": _is_new_value_tested(goal, verdicts),
+        "tested": not wait_exit_code(verdicts) and is_tested(_outcomes(verdicts), goal.fields),
         "fields": asdict(_changes(goal, verdicts)),
         "results": [
             {"instance": instance or None, "secret": secret or None}
@@ -359,14 +364,6 @@ def result_as_json(goal: WaitGoal, verdicts: Verdicts) -> dict[str, object]:
             for value in outcome.freed
         ],
     }
-
-
-def _is_new_value_tested(goal: WaitGoal, verdicts: Verdicts) -> bool:
-    """Return whether all secrets are done, and each new value that replaces one was tested."""
-    outcomes = list(_rotations(goal, verdicts).values())
-    outcomes = outcomes or [verdict.outcome for verdict in verdicts.values() if verdict.outcome]
-    is_done = bool(outcomes) and wait_exit_code(verdicts) == Exit.DONE
-    return is_done and all(outcome.tested for outcome in outcomes)
 
 
 def _describe_write_time(goal: WaitGoal, waited: float) -> str:
@@ -386,11 +383,12 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts, changes: FieldChanges) 
         return untried or "No former value is known to have worked, so nothing may be revoked."
     credentials = _former_credential_names(rotations)
     versions = _former_versions(goal, rotations.values())
+    tested = is_tested(_outcomes(verdicts), goal.fields)
     if not versions:
-        return _former_credentials_note(credentials, is_tested=_is_new_value_tested(goal, verdicts))
+        return _former_credentials_note(credentials, tested=tested)
 
     text = join_with_and([*(_phrase(version, changes) for version in versions), *credentials])
-    if not _is_new_value_tested(goal, verdicts):  # the write has also requested a credential
+    if not tested:  # the write has also requested a credential
         note = f"{UNTESTED}: test it before you revoke {text}."
     elif changes.not_compared:
         note = f"You may revoke {text}."
@@ -402,10 +400,10 @@ def _revocation_note(goal: WaitGoal, verdicts: Verdicts, changes: FieldChanges) 
     return f"{note} {untried}".rstrip()
 
 
-def _former_credentials_note(credentials: Sequence[str], *, is_tested: bool) -> str:
+def _former_credentials_note(credentials: Sequence[str], *, tested: bool) -> str:
     subject = "former credentials" if credentials[1:] else "former credential"
     subject += f", {join_with_and(credentials)}" if credentials else ""
-    if is_tested:
+    if tested:
         verb = "are" if credentials[1:] else "is"
         return f"The {subject}{',' if credentials else ''} {verb} no longer needed."
     return f"No task has the {subject}. {UNTESTED}: test it now."

@@ -36,6 +36,7 @@ from bridge.decide.cycle import PlanWithSteps
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.services.observed import is_bridge_service
 from bridge.decide.services.progress import candidate_version_ids
+from bridge.decide.versions.prechecks import refused_value_in
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import Chain, affected_names
 from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition, ServiceEvidence
@@ -107,6 +108,10 @@ def depends_on_whole_swarm(decided: PlanWithSteps) -> bool:
         return True  # what is missing is compared with the number of all secrets
     if any(request.do == RequestCommand.ADOPT for request in swarm.operator_requests.values()):
         return True  # it searches all hand-made Docker secrets
+    for target in decided.versions.before_backoff:
+        value = refused_value_in(target, decided.context)
+        if value and value.write.source != target.secret.source:
+            return True  # no version links it to the other path yet
     for rollout in service_rollouts(decided):
         is_due = any(binding.swap for binding in rollout.bindings.values())
         if is_due and is_bridge_service(rollout.service, decided.context):

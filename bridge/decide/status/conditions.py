@@ -1,6 +1,6 @@
 """Builds the condition of a secret and of each of its services, from their top-ranked findings."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
 
@@ -21,17 +21,15 @@ from bridge.decide.status.hand_made import hand_made_uses
 from bridge.decide.status.status_row import ServiceOfSecret, StatusRow
 from bridge.decide.versions.content_age import oldest_running_content_date, oldest_running_version
 from bridge.decide.versions.target import SecretTarget
-from bridge.decide.versions.use import freed_fields
 from bridge.model.cycle.actions import MintGeneration
 from bridge.model.cycle.conditions import Condition, ServiceCondition
 from bridge.model.cycle.findings import StatusFinding, outranked_findings, top_ranked
 from bridge.model.cycle.rollout import RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import VersionHistory
-from bridge.model.stored.same_content import FreedFields
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
-from bridge.model.swarm.view import SwarmView, working_identities
+from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, Source
 from bridge.model.versions.version_name import VersionName
@@ -64,7 +62,6 @@ def build_condition(
     ageless_files = target.secret.never_rotated_files if target else None
     source = _source_of(row, stored, context)
     running = oldest_running_version(versions, context.world)
-    freed = _freed_values(target, findings, context) if target else []
     condition = Condition(
         name=name,
         state=shown.state,
@@ -78,7 +75,6 @@ def build_condition(
         vault_version=row.vault_version,
         running_version=running.version if running else None,
         versions=_version_numbers(versions, target),
-        freed=tuple(_names_of_freed_values(freed, versions)) if freed else (),
         running_name=_running_version_name(running, versions, context),
         version_names=_version_names(versions),
         has_files=bool(versions and versions[0].file),
@@ -135,65 +131,6 @@ def _version_numbers(
     """
     numbers = [version.identity.version for version in reversed(versions)]
     return _shared_tuple(*(dict.fromkeys(numbers) if target else sorted(numbers)))
-
-
-def _freed_values(
-    target: SecretTarget, findings: SecretFindings, context: Context
-) -> list[tuple[SecretVersion, FreedFields]]:
-    """Return the versions with values that may be revoked, the oldest first.
-
-    A version needs the label ``unused``, and this cycle's read of the swarm must confirm that
-    nothing needs its value. The label alone is not enough, because removing an outdated label takes
-    a cycle.
-
-    A version that has worked nowhere is left out, as it is by ``wait``. It may hold the password in
-    use, with a typo in another field.
-    """
-    reasons = (top_ranked(service.findings).reason for service in findings.services)
-    if findings.has_failure or Reason.SERVICE_UNHEALTHY in reasons:
-        return []  # the version before may be the rollback target
-    if not any(version.unused for version in target.all_versions[1:]):
-        return []
-    newest, *older = target.all_versions
-    hand_made = context.has_hand_made_secret(target.secret.source)
-    freed = freed_fields(newest, older, context.swarm, context.now, has_hand_made=hand_made)
-    if findings.services:
-        worked = working_identities(target.all_versions)
-    else:
-        worked = context.swarm.working_identities  # it follows the other secrets of its path
-    return [
-        (v, freed[v.id])
-        for v in reversed(older)
-        if v.unused and v.id in freed and v.identity in worked
-    ]
-
-
-def _names_of_freed_values(
-    freed: Sequence[tuple[SecretVersion, FreedFields]], versions: Sequence[SecretVersion]
-) -> Iterator[tuple[VersionName, tuple[str, ...]]]:
-    # One number may stand for several versions: a deleted path counts from 1 again, and hand-made
-    # values share a number. While one of those is needed, another may be its duplicate.
-    whole_ids = {version.id for version, values in freed if values.is_whole}
-    needed = {version.identity.version for version in versions if version.id not in whole_ids}
-    for version, values in freed:
-        number = version.identity.version
-        if number not in needed:
-            yield version.name, ()
-        elif not values.is_whole and (fields := _fields_freed_under(number, freed, versions)):
-            yield version.name, fields
-
-
-def _fields_freed_under(
-    number: int,
-    freed: Sequence[tuple[SecretVersion, FreedFields]],
-    versions: Sequence[SecretVersion],
-) -> tuple[str, ...]:
-    """Return the fields that are unused in every version with this number."""
-    whole = {v.identity for v, values in freed if values.is_whole}
-    partly = {v.identity: set(values.fields) for v, values in freed if values.is_compared}
-    twins = {v.identity for v in versions if v.identity.version == number} - whole
-    fields = [partly.get(twin, set()) for twin in twins]
-    return tuple(sorted(set.intersection(*fields))) if fields else ()
 
 
 def _version_names(versions: Sequence[SecretVersion]) -> tuple[VersionName, ...]:

@@ -21,6 +21,7 @@ from bridge.decide.status.findings import (
     non_rollout_findings,
 )
 from bridge.decide.status.outcome.delivery import Decided, with_delivery
+from bridge.decide.status.outcome.values import with_answers_by_path
 from bridge.decide.status.refusals import (
     holds_for_stored_revocation_failures,
     refused_writes_to_store,
@@ -114,7 +115,7 @@ def assemble_plan(
         holds += further
         complete = replace(row, holds=(*row.holds, *further)) if further else row
         condition = build_condition(complete, findings, services.rollouts, context)
-        conditions.append(with_delivery(condition, complete, decided, context))
+        conditions.append(with_delivery(condition, complete, findings, decided, context))
     holds += holds_on_all_secrets(context).values()
 
     names = frozenset(secret.name for secret in context.desired.secrets)
@@ -122,7 +123,7 @@ def assemble_plan(
     return Plan(
         chains=chains,
         holds=tuple(holds),
-        conditions=tuple(conditions),
+        conditions=with_answers_by_path(conditions),
         notices=tuple(n for n in decision.notices if not _is_notice_only_for_status(n, context)),
         wake_at=_next_wakeup(decision, conditions, context),
         rolling=moving or decision.is_credential_retiring,

@@ -208,7 +208,7 @@ def is_damage_approved(
 
     A value that is already mirrored counts as approved, also after a failed precheck.
     """
-    if verdict.tries:
+    if verdict.reason == Reason.PRECHECK_FAILED:
         return any((v.identity, v.shape) == (verdict.identity, verdict.shape) for v in versions)
     is_damage = verdict.reason == Reason.CONTENT_DAMAGED
     return is_damage and _is_mirrored_or_approved(name, verdict.identity, versions, swarm)

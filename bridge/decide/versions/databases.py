@@ -3,7 +3,7 @@
 Say that `pg` and `api` both have `db_v1`. PostgreSQL reads its password only when it creates its
 data, so after a rotation it would still accept only the value of `db_v1`, and `api` could not log
 in. So `db_v2` reaches no service and no alias until an operator has set the new password in the
-database, and has run `approve db`. The same goes for other secrets that read that field in Vault.
+database, and has run `approve db`. The same goes for each secret that contains the new value.
 Once a precheck has logged in to `pg` with the new value, only `pg` itself waits for the approval.
 
 The label ``databases`` on `db_v1` remembers that `pg` was set up with it, so the hold outlasts
@@ -27,7 +27,7 @@ from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.labels import DATABASES
-from bridge.model.versions.source import Source
+from bridge.model.versions.source import Identity, Source
 
 ANY_FIELD = "*"
 """Stands for the fields that a write has changed, if those are unknown."""
@@ -49,6 +49,7 @@ class DatabaseValue:
 
     service: str
     secret: str
+    source: Source
     has_secret: bool
     files: frozenset[str]
     version: SecretVersion | None
@@ -67,12 +68,12 @@ class DatabaseValue:
         """Whether it is outdated, and no operator has approved the new value."""
         return self.approved is None and self.is_outdated
 
-    def unaccepted_fields(self, version: SecretVersion) -> frozenset[str]:
-        """Return the fields whose value in a version of any secret the database may not accept."""
-        own = next((each for each in self.versions if each.identity == version.identity), None)
+    def unaccepted_fields(self, write: Identity) -> frozenset[str]:
+        """Return the fields whose value in a write to any path the database may not accept."""
+        own = next((each for each in self.versions if each.identity == write), None)
         if own:
             return frozenset() if own == self.approved else self._fields_changed_by(own)
-        if self.version and version.identity.order < self.version.identity.order:
+        if write.source != self.source or (self.version and write < self.version.identity):
             return frozenset()
         # This write is not mirrored for the database yet, so it may have changed any of its fields.
         return _changed_fields(None, self.versions[0], self.files, ())
@@ -114,7 +115,7 @@ def seems_database(service: Service, swarm: SwarmView) -> bool:
 
 
 def database_values(desired: Desired, swarm: SwarmView) -> Mapping[Source, Sequence[DatabaseValue]]:
-    """Return what the databases were set up with, by the path in Vault."""
+    """Return what the databases were set up with, by each path that has or contains that value."""
     databases = {
         service.name
         for service in swarm.services
@@ -123,10 +124,15 @@ def database_values(desired: Desired, swarm: SwarmView) -> Mapping[Source, Seque
     if not databases and not any(version.databases for version in swarm.versions):
         return {}
     secrets = (secret for secret in desired.secrets if not (secret.leased or secret.content.lease))
+    containing: dict[Source, set[Source]] = {}
+    for version in swarm.versions:
+        for source in version.fields.other_paths() if version.fields else ():
+            containing.setdefault(source, set()).add(version.identity.source)
     return group_by_key(
-        (secret.source, value)
+        (source, value)
         for secret in secrets
         for value in _database_values_of(secret, databases, desired, swarm)
+        for source in (secret.source, *containing.get(secret.source, ()))
     )
 
 
@@ -152,6 +158,7 @@ def _database_values_of(
             yield DatabaseValue(
                 service=name,
                 secret=secret.name,
+                source=secret.source,
                 has_secret=name in set_up,
                 files=files.union(stored),
                 version=labelled.get(name, version),
@@ -217,17 +224,17 @@ def databases_in_the_way(
         is_deploy: Whether all services of the secret get it. If a database is one of them, its
             restart needs an approval even after a precheck.
     """
+    versions = swarm.versions_of(after.instance, after.secret)
+    is_newer = before is None or before.order < after.order  # else its precheck is stale
     for database in databases:
-        if unaccepted := database.unaccepted_fields(after):
-            versions = swarm.versions_of(after.instance, after.secret)
-            changed = _changed_fields(before, after, files, versions)
-            is_newer = before is None or before.order < after.order  # else its precheck is stale
-            if is_newer and not (is_deploy and database.secret == after.secret):
-                changed -= after.prechecked.intersection(
-                    database.login_fields.get(after.secret, ())
-                )
-            if changed and (changed & unaccepted or ANY_FIELD in changed | unaccepted):
+        changed = _changed_fields(before, after, files, versions)
+        if is_newer and not (is_deploy and database.secret == after.secret):
+            changed -= after.prechecked.intersection(database.login_fields.get(after.secret, ()))
+        for write, fields in after.values_in(changed).items():
+            unaccepted = database.unaccepted_fields(write)
+            if fields and unaccepted and (fields & unaccepted or ANY_FIELD in fields | unaccepted):
                 yield database
+                break
 
 
 def databases_against_deploy_of(

@@ -3,6 +3,8 @@
 Say that version 3 of `db` has a typo. The database refuses it, so it is not mirrored, and no alias,
 deploy or repair can hand it out. The stored verdict counts the tries, so that a restart of the
 bridge adds none. A secret's first version is not tried, since its database may not exist yet.
+
+Another secret that contains the typo, such as a URL, waits with it: see ``apply/new_values.py``.
 """
 
 from collections.abc import Iterator
@@ -11,13 +13,13 @@ from dataclasses import replace
 from bridge.decide.context import Context
 from bridge.decide.versions.approvals import is_damage_approved
 from bridge.decide.versions.target import SecretTarget
-from bridge.model.advice.step import Command, Step, Write
+from bridge.model.advice.step import Command, Shell, Step, Write
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.probe import digest_of_prechecks
 from bridge.model.cycle.actions import CreateSecret, DuePrechecks, NoteState
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
-from bridge.model.stored.refusals import ContentVerdict
+from bridge.model.stored.refusals import ContentVerdict, RefusedValue
 from bridge.model.versions.labels import REFUSED
 
 _STEPS_AFTER_REFUSAL = (
@@ -36,6 +38,8 @@ def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
     The hold stays during further tries, so that a status or an alert does not come and go.
     """
     secret, create, versions = target.secret, target.create, target.all_versions
+    if hold := _hold_for_contained_value(target, context):
+        return replace(target, create=None, hold=hold)
     if not (secret.prechecks and versions and isinstance(create, CreateSecret)):
         return target
     if any((v.identity, v.shape) == (create.identity, secret.content.shape) for v in versions):
@@ -55,6 +59,35 @@ def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
     if own_failure is None or due.may_go_untested:
         return target
     return _with_hold_for_failure(target, own_failure, context.now)
+
+
+def refused_value_in(target: SecretTarget, context: Context) -> RefusedValue | None:
+    """Return the value of another secret for which Vault's current version was not mirrored."""
+    secret, current = target.secret, target.current
+    verdict = context.memory.verdicts.get(secret.name) or context.swarm.verdicts.get(secret.name)
+    if not (verdict and verdict.follows and verdict.applies_to(current, secret)):
+        return None
+    return None if any(v.identity == current for v in target.all_versions) else verdict.follows
+
+
+def _hold_for_contained_value(target: SecretTarget, context: Context) -> Hold | None:
+    """Return the hold of a version that waits for another secret, until that gets a version."""
+    value = refused_value_in(target, context) if target.create else None
+    if value is None or value.secret in context.unconfigured_versions:
+        return None
+    newest_ids = [v.id for v in context.swarm.versions_of(context.instance, value.secret)[:1]]
+    if newest_ids != [value.newest_id]:
+        return None
+    look = Shell(("vault-bridge", "status", value.secret), only_shows=True)
+    return Hold(
+        secret=target.secret.name,
+        reason=Reason.PRECHECK_FAILED,
+        message=value.message,
+        steps=(
+            _STEPS_AFTER_REFUSAL[0],
+            Step(f"take the next step that is listed for {value.secret}", look, when="it is right"),
+        ),
+    )
 
 
 def _under_present_settings(failure: ContentVerdict, secret: DesiredSecret) -> ContentVerdict:

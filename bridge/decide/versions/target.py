@@ -698,8 +698,8 @@ def _create_action_or_hold(
     secret = target.secret
     # Its content may have been refused. A change of the format or other settings voids that.
     verdicts = filter(None, (memory.verdicts.get(secret.name), swarm.verdicts.get(secret.name)))
-    # ``with_prechecks`` decides on a verdict with tries.
-    verdict = next((v for v in verdicts if v.applies_to(current, secret) and not v.tries), None)
+    of_content = (v for v in verdicts if v.reason != Reason.PRECHECK_FAILED)  # see `prechecks.py`
+    verdict = next((v for v in of_content if v.applies_to(current, secret)), None)
     if verdict and not is_damage_approved(verdict, secret.name, target.all_versions, swarm):
         message = f"version {current.version} of {secret.source}: {verdict.message}"
         return _make_hold(secret, verdict.reason, message)

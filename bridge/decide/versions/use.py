@@ -15,10 +15,11 @@ from bridge.model.content.fields import parents_of
 from bridge.model.stored.same_content import (
     FreedFields,
     replaced_fields,
+    version_ids_with_same_bytes,
     version_ids_with_same_value,
 )
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.stored.shared_values import stored_shared_values
+from bridge.model.stored.shared_values import NOTHING_SHARED, stored_shared_values
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.swarm.view import SwarmView
@@ -33,6 +34,7 @@ def freed_fields(
     now: float,
     *,
     has_hand_made: bool = False,
+    is_failing: bool = False,
 ) -> dict[str, FreedFields]:
     """Return the former values that no task has any more, by the id of their version.
 
@@ -43,19 +45,51 @@ def freed_fields(
         has_hand_made: Whether some hand-made Docker secret may have an older value from the same
             Vault path. All older versions count as needed then, since any of them may have that
             value.
+        is_failing: Whether some service fails, so that it may need the version before the newest.
     """
-    if not older:
-        return {}  # spares a look at each service of the newest
+    if not older or has_hand_made:
+        return {}
     is_unconfirmed = newest.unconfirmed or newest.identity in swarm.unconfirmed_identities
-    if has_hand_made or is_unconfirmed or any(recent_failures_on(newest, swarm, now)):
-        return {}  # the newest may yet turn out to be bad
+    if is_failing or is_unconfirmed or any(recent_failures_on(newest, swarm, now)):
+        return _freed_by_earlier_rotation(newest, older, swarm, now)  # the newest may yet be bad
+    freed = {
+        id_: _without_shared_values(fields, id_, newest)
+        for id_, fields in _freed_by(newest, older, swarm).items()
+    }
+    if newest.counts_as_working:
+        return freed
+    return freed | _freed_by_earlier_rotation(newest, older, swarm, now)
+
+
+def _freed_by_earlier_rotation(
+    newest: SecretVersion, older: Sequence[SecretVersion], swarm: SwarmView, now: float
+) -> dict[str, FreedFields]:
+    """Return what was unused before the newest version came, unless it is in use again."""
+    settled = next((version for version in older if version.counts_as_working), None)
+    if settled is None or settled.id in version_ids_with_same_bytes(newest, older):
+        return {}  # a doubt about the newest is then one about both
+    marked = [version for version in older if version.unused and version.order < settled.order]
+    still = _freed_by(newest, marked, swarm) if marked else {}
+    holders = (stored_shared_values(newest) or NOTHING_SHARED).holders
+    shared = {(holder.former_id, holder.former_field) for holder in holders}
+    return {
+        id_: freed
+        for id_, freed in freed_fields(settled, marked, swarm, now).items()
+        if id_ in still
+        and all(name in still[id_].fields and (id_, name) not in shared for name in freed.fields)
+    }
+
+
+def _freed_by(
+    newest: SecretVersion, older: Sequence[SecretVersion], swarm: SwarmView
+) -> dict[str, FreedFields]:
     needed = version_ids_with_same_value(newest, older)
     if newest.quarantined:
         # Services are about to roll back. Revoking the previous value would lock them out.
         needed.update([version.id for version in older if not version.quarantined][:1])
 
     replaced = ((v.id, _freed_fields_of(v, newest, swarm)) for v in older if v.id not in needed)
-    return {id_: _without_shared_values(freed, id_, newest) for id_, freed in replaced if freed}
+    return {id_: freed for id_, freed in replaced if freed}
 
 
 def _without_shared_values(

@@ -1,28 +1,54 @@
-"""Finds the credentials in a field's text, so that two fields can be compared by value."""
+"""The rule for whether a text contains a value: it has the value's pieces, in a row.
+
+A piece is a word, or any other single character. So `s3cret` lies in `-Ddb.password=s3cret` and in
+`db:5432:shop:app:s3cret`, but not in `s3cret2`. A URL's user, host and database are parts of longer
+pieces, since the password `postgres` must be freed some day.
+"""
 
 import json
 import re
-from urllib.parse import unquote
+from collections.abc import Iterator
+from contextlib import suppress
+from urllib.parse import unquote, unquote_plus
 
-from bridge.model.configuration.desired import may_be_a_credential
-from bridge.model.content.fields import leaves_of
+from bridge.model.configuration.desired import Decode, may_be_a_credential
+from bridge.model.content.fields import from_base64, leaves_of
 
 MIN_COMPARED_LENGTH = 8
 """Shorter values, such as `true` or `5432`, are equal in two paths by chance."""
 
 _URL = re.compile(r"[A-Za-z][\w+.:-]{0,63}://\S+")
-_USER_PASSWORD = re.compile(r"://[^\s:/@]{0,256}:([^\s/?#]{1,1024})@")
-_PARAMETER = re.compile(r"(?:^|[?&;\s])password=([^&;\s]+)", re.IGNORECASE)
-_UNESCAPED_PASSWORD = re.compile(r"://[^\s:/@]{0,256}:([^\s@]{1,1024})@")
-"""People paste base64 into a URL as it is, and many clients take that."""
+_USER_PASSWORD = re.compile(r"://[^\s:/@]{0,256}:([^\s@]{1,1024}|[^\s/?#]{1,1024})@(?![^\s/?#]*@)")
+_PARAMETER = re.compile(r"[?&;]password=([^&;\s]+)", re.IGNORECASE)
+
+_PIECE = re.compile(r"\w+(?:-\w+)*|.", re.DOTALL)
+_NAMES = re.compile(
+    r"""
+    # A longer user or database may be a token, as in Sentry's DSN, and so may the path of HTTP.
+    (?P<start> \b (?: (?P<http>https?) | [a-z][a-z\d+]{0,31} ) :// )
+    (?: (?P<user> [\w.%+-]{0,19}(?=[:@]) | ) (?P<password> (?:(?![?;&]\w+=)[^\s"]){0,1024} @ ) )?
+    (?P<end> [\w.-]* (?::\d+\b)? (?(http) | (?:/[\w-]{1,19}(?![\w-]))? ) )
+    | (?i:user|username|uid|host|server|db|dbname|database) = [a-z_]+ (?![^\s;&"'])
+    """,
+    re.VERBOSE,
+)
+_ESCAPE = re.compile(r"\\(.)")
+_ATTACHED_OPTION = re.compile(r"(?<![\w-])(-[a-zA-Z])(?=\S)")
 
 _NAME_OR_ADDRESS = re.compile(r"(hosts|users|host_?names?|user_name|pguser|pghost)$")
+_CREDENTIAL_NAME = re.compile(r"pass|pwd?$|secret|token|key|pin$", re.IGNORECASE)
 
 
-def is_user_or_host(name: str) -> bool:
-    """Guess from its name that a field has no credential: `dbUser`, `PGHOST` or `hosts.0`."""
+def is_user_or_host(name: str, text: str) -> bool:
+    """Guess that a field such as `dbUser` or `hosts.0` has no credential. It may have a URL."""
     words = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", re.sub(r"(\.\d+)+$", "", name)).lower()
-    return not may_be_a_credential(words) or bool(_NAME_OR_ADDRESS.search(words))
+    is_named_so = not may_be_a_credential(words) or bool(_NAME_OR_ADDRESS.search(words))
+    return is_named_so and not re.search(r"=|:\S*@", text)
+
+
+def is_named_like_credential(name: str) -> bool:
+    """Return whether even a short value of a field is no setting, such as `LOG_LEVEL=info`."""
+    return bool(_CREDENTIAL_NAME.search(name))
 
 
 def credential_in(text: str) -> str:
@@ -31,15 +57,38 @@ def credential_in(text: str) -> str:
     return unquote(match[1]) if match else text
 
 
-def values_in(text: str) -> set[str]:
-    """Return a text, the passwords of its URLs, and the same for each leaf if it is JSON."""
+def pieces_of(text: str) -> Iterator[str]:
+    """Yield the pieces of a text."""
+    position = 0
+    for names in _NAMES.finditer(text):
+        yield from _PIECE.findall(text, position, names.start())
+        position = names.end()
+        if names["password"] is None:
+            yield names[0]
+        else:
+            yield names["start"] + names["user"]
+            yield from _PIECE.findall(names["password"])
+            yield f"@{names['end']}"
+    yield from _PIECE.findall(text, position)
+
+
+def spellings_of(text: str) -> set[str]:
+    """Return a text as it is, and as its readers may decode it."""
     texts = {text}
-    if text.lstrip().startswith(("{", "[")):
-        try:
-            leaves = leaves_of({"": json.loads(text)})
-        except ValueError, RecursionError:
-            leaves = {}
-        texts.update(leaf for leaf in leaves.values() if isinstance(leaf, str))
-    patterns = _USER_PASSWORD, _UNESCAPED_PASSWORD, _PARAMETER
-    passwords = {found for each in texts for pattern in patterns for found in pattern.findall(each)}
-    return texts.union(passwords, map(unquote, passwords)) - {""}
+    with suppress(ValueError, RecursionError):
+        if text.lstrip().startswith(("{", "[")):
+            leaves = leaves_of({"": json.loads(text)}).values()
+            texts.update(leaf for leaf in leaves if isinstance(leaf, str))
+        elif decoded := from_base64(text.encode(), Decode.BASE64):
+            texts.add(decoded.decode())
+    return {
+        spelling
+        for each in texts
+        for spelling in (
+            each,
+            unquote(each),
+            unquote_plus(each) if "=" in each else each,
+            _ESCAPE.sub(r"\1", each),  # as in `.pgpass`, or for a shell
+            _ATTACHED_OPTION.sub(r"\1 ", each),  # as in `mysql -ps3cret`
+        )
+    }

@@ -10,6 +10,7 @@ from bridge.model.cycle.rollout import Phase
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.reasons import Reason, ReasonFamily, State
 from bridge.model.stored.leased import UnconfirmedUser
+from bridge.model.versions.former_value import FormerValue
 from bridge.model.versions.outcome import RolloutState, Version, VersionOutcome
 from bridge.model.versions.source import InvalidatedBy, Source
 from bridge.model.versions.version_name import VersionName, short_name
@@ -83,15 +84,11 @@ class ServiceEvidence:
 
     Attributes:
         is_up: Whether all its tasks have that version, have baked on it, and are healthy.
-        files: The files of that version which it mounts.
-        tested_files: Those of them that count as tested.
         guess: The warning that the service is only guessed to be a worker.
         job_note: The note that the bridge has scaled this job to 0.
     """
 
     is_up: bool = False
-    files: frozenset[str] = frozenset()
-    tested_files: frozenset[str] = frozenset()
     guess: Obstacle | None = None
     job_note: Obstacle | None = None
 
@@ -111,9 +108,8 @@ class Delivery:
         seen: The current version of its KV path, or of ``rotate_on``.
         current_id: The mirrored copy of Vault's current version, or the newest generation; empty if
             there is none.
-        files_to_test: For each replaced field that no precheck has tested, the files that have it.
-        files_with_successors: The same for each field with an unused value, whichever write has
-            replaced it.
+        former: The former values if every service is up. Outputs call ``former_values_of``.
+        repeats_login: Whether the repeated login of ``precheck`` tests its credential.
         field_of: The secret with ``files: all`` of which it is a field; otherwise empty.
         untouched: The numbers of the recent writes that are known not to have changed its bytes.
         in_tasks, in_specs, in_use: The ids of its versions that a live task has, that a service's
@@ -135,9 +131,8 @@ class Delivery:
     current_id: str = ""
     untouched: tuple[int, ...] = ()
     field_of: str = ""
-    has_precheck: bool = False
-    files_to_test: tuple[frozenset[str], ...] = ()
-    files_with_successors: tuple[frozenset[str], ...] = ()
+    former: tuple[FormerValue, ...] = ()
+    repeats_login: bool = False
     in_tasks: tuple[str, ...] = ()
     in_specs: tuple[str, ...] = ()
     in_use: tuple[str, ...] = ()
@@ -343,8 +338,6 @@ class Condition:
             end, seconds since the epoch; None without either.
         overdue: Whether ``overdue_at`` has passed.
         certificate_expires: When the first of the KV certificates in use ends.
-        freed: The mirrored versions with unused values, oldest first. Each has the names of those
-            fields, or no names if all its values are unused.
         leases: Generations whose credential is still valid, oldest first.
         rotation: Name of the rotation to the newest known version, see ``rotation_name``; empty if
             no version is known.
@@ -385,7 +378,6 @@ class Condition:
     overdue_at: float | None = None
     overdue: bool = False
     certificate_expires: float | None = None
-    freed: tuple[tuple[VersionName, tuple[str, ...]], ...] = ()
     leases: tuple[LeaseCondition, ...] = ()
     rotation: str = ""
     changed: float | None = None
@@ -414,14 +406,23 @@ class Condition:
         return next(names, VersionName(number))
 
     @property
+    def unused_names(self) -> list[VersionName]:
+        """The mirrored versions of which no service or task has any value, oldest first."""
+        return list(dict.fromkeys(v.version for v in self.delivery.former if v.is_whole))
+
+    @property
     def unused(self) -> tuple[int, ...]:
-        """The numbers of the versions of which no service or task has any value."""
-        return tuple(dict.fromkeys(name.number for name, fields in self.freed if not fields))
+        """The numbers of ``unused_names``."""
+        return tuple(dict.fromkeys(name.number for name in self.unused_names))
 
     @property
     def unused_fields(self) -> list[tuple[VersionName, tuple[str, ...]]]:
         """The versions of which only some fields are unused, with those fields."""
-        return [(name, fields) for name, fields in self.freed if fields]
+        fields: dict[VersionName, tuple[str, ...]] = {}
+        for value in self.delivery.former:
+            if value.is_marked and not value.is_whole:
+                fields[value.version] = (*fields.get(value.version, ()), value.field)
+        return list(fields.items())
 
     @property
     def shown_name(self) -> str:

@@ -22,7 +22,8 @@ from bridge.model.configuration.desired import may_be_a_credential
 from bridge.model.content.fields import maps_and_lists_among, parents_of
 from bridge.model.stored.replaced import ReplacedVersion
 from bridge.model.text.times import parse_nanoseconds
-from bridge.model.versions.labels import none_if_damaged
+from bridge.model.versions.labels import none_if_damaged, read_identity
+from bridge.model.versions.source import Identity, Source
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +128,8 @@ class FieldRecord:
         gone: By the id of an earlier version, its fields whose value is known to be in no field.
         moved: By the id of an earlier version, its fields whose value is now only in another field,
             and the name of that field.
+        contains: For each field that the secret reads, the other fields whose values lie in it: by
+            ``write_identity`` those of another path's unfinished write, and under "" this path's.
     """
 
     dates: Mapping[str, str]
@@ -140,6 +143,7 @@ class FieldRecord:
     maybe_added: tuple[str, ...] = ()
     gone: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     moved: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    contains: Mapping[str, Mapping[str, Sequence[str]]] = field(default_factory=dict)
 
     @property
     def unchanged(self) -> tuple[str, ...]:
@@ -160,6 +164,19 @@ class FieldRecord:
             elif parent:
                 unread.append(leaf)
         return replace(self, dates=dates, unread=tuple(unread))
+
+    def values_in(self, names: Collection[str], own: Identity) -> dict[Identity, set[str]]:
+        """Return these fields of the version ``own``, and those that they contain, by write."""
+        values = {own: set(names)}
+        for name in self.contains.keys() & names:
+            for write, fields in self.contains[name].items():
+                values.setdefault(read_identity(write) if write else own, set()).update(fields)
+        return values
+
+    def other_paths(self) -> set[Source]:
+        """Return the other paths with a value that it contains."""
+        writes = (write for by_write in self.contains.values() for write in by_write)
+        return {read_identity(write).source for write in writes if write}
 
     def has_compared(self, version_id: str) -> bool:
         """Return whether it knows what became of some replaced value of an earlier version."""
@@ -218,7 +235,12 @@ class FieldRecord:
             maybe_added=tuple(map(str, label.get("maybe_added", ()))),
             gone={id_: tuple(map(str, names)) for id_, names in label.get("gone", {}).items()},
             moved={id_: dict(names) for id_, names in label.get("moved", {}).items()},
+            contains={
+                name: {write: tuple(map(str, fields)) for write, fields in by_write.items()}
+                for name, by_write in label.get("contains", {}).items()
+            },
         )
+        record.other_paths()  # raises if one is damaged
         for date in (*record.dates.values(), *record.replaced.values()):
             parse_nanoseconds(date)
         is_consistent = record.dates.keys() >= set(record.replaced).union(*record.files.values())

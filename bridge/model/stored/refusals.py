@@ -13,7 +13,14 @@ from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.probe import digest_of_prechecks
 from bridge.model.reasons import Reason
 from bridge.model.text.masking import mask_stored_text
-from bridge.model.versions.labels import none_if_damaged, only_set, read_source, source_label
+from bridge.model.versions.labels import (
+    none_if_damaged,
+    only_set,
+    read_identity,
+    read_source,
+    source_label,
+    write_identity,
+)
 from bridge.model.versions.source import Identity
 
 DELAYS_AFTER_REFUSAL = (10.0, 60.0, 300.0)
@@ -53,6 +60,24 @@ class PrecheckTries:
 
 
 @dataclass(frozen=True, slots=True)
+class RefusedValue:
+    """The write with a value that the precheck of the secret ``secret`` holds.
+
+    Attributes:
+        newest_id: That secret's newest version at the time. Its next one may have the value.
+    """
+
+    secret: str
+    write: Identity
+    newest_id: str
+
+    @property
+    def message(self) -> str:
+        """Why a version that contains the value is held."""
+        return f"its new version contains a value that the precheck of {self.secret} has not passed"
+
+
+@dataclass(frozen=True, slots=True)
 class ContentVerdict:
     """The record that the bridge refused to mirror a Vault version's content.
 
@@ -62,7 +87,8 @@ class ContentVerdict:
         shape: The rendering rules under which it was refused (``Content.shape``). If they change,
             the version is tried again.
         message: The error, which names fields but quotes no value.
-        tries: For ``PrecheckFailed`` only.
+        tries: For ``PrecheckFailed`` by the secret's own precheck.
+        follows: For ``PrecheckFailed`` by that of another secret, whose value it contains.
     """
 
     identity: Identity
@@ -70,6 +96,7 @@ class ContentVerdict:
     reason: Reason
     message: str
     tries: PrecheckTries | None = field(default=None, kw_only=True)
+    follows: RefusedValue | None = field(default=None, kw_only=True)
 
     @property
     def tried_at(self) -> float:
@@ -90,6 +117,8 @@ class ContentVerdict:
 
     def write(self) -> str:
         """Serialise the refusal for the state config's label ``refused.<secret>``."""
+        value = self.follows
+        follows = value and [value.secret, write_identity(value.write), value.newest_id]
         return json.dumps(
             {
                 "version": self.identity.version,
@@ -99,7 +128,7 @@ class ContentVerdict:
                 "shape": self.shape,
                 "reason": self.reason,
                 "message": self.message,
-                **only_set(tries=self.tries and asdict(self.tries)),
+                **only_set(tries=self.tries and asdict(self.tries), follows=follows),
             },
             ensure_ascii=False,
         )
@@ -117,8 +146,14 @@ class ContentVerdict:
             refused=tuple(map(int, raw["tries"]["refused"])),
             at=float(raw["tries"]["at"]),
         )
+        follows = None
+        if "follows" in raw:
+            secret, write, newest_id = map(str, raw["follows"])
+            follows = RefusedValue(secret, read_identity(write), newest_id)
         reason = Reason(raw["reason"])
-        return cls(identity, raw["shape"], reason, raw["message"], tries=tries or None)
+        return cls(
+            identity, raw["shape"], reason, raw["message"], tries=tries or None, follows=follows
+        )
 
 
 @dataclass(frozen=True, slots=True)

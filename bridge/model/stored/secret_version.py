@@ -241,6 +241,11 @@ class SecretVersion:
         changed = {*record.replaced, *record.uncompared, *record.added}.intersection(record.dates)
         return changed <= self.prechecked
 
+    def values_in(self, fields: Collection[str]) -> dict[Identity, set[str]]:
+        """Return some of its fields, and the fields whose values lie in those, by their write."""
+        record = self.fields or FieldRecord(dates={})
+        return record.values_in(fields, self.identity)
+
     @property
     def removed(self) -> bool:
         """Whether somebody removed its Docker secret, so only a copy of its labels remains."""

@@ -46,11 +46,14 @@ class SharedValues:
         is_pending: Whether the leader has yet to read some version, so that no value is unused.
         uncompared: By the id of each former version that has never been compared with all others,
             the version that could not be read; an empty text while the result is pending.
+        lost: A version in use of another secret that Vault no longer has, if there is one. No read
+            will ever tell what it holds, so it must not block other paths.
     """
 
     holders: tuple[Holder, ...] = ()
     is_pending: bool = False
     uncompared: Mapping[str, str] = frozendict()
+    lost: tuple[str, ...] = ()
 
     @property
     def is_open(self) -> bool:
@@ -80,6 +83,7 @@ class SharedValues:
             "holders": list(map(asdict, self.holders)),
             "is_pending": self.is_pending,
             "uncompared": dict(sorted(self.uncompared.items())),
+            "lost": self.lost,
         }
         return json.dumps({key: value for key, value in label.items() if value})
 
@@ -105,6 +109,7 @@ def _read(text: str) -> SharedValues:
             holders=tuple(holders),
             is_pending=bool(label.get("is_pending")),
             uncompared={id_: str(name) for id_, name in label.get("uncompared", {}).items()},
+            lost=tuple(map(str, label.get("lost", ()))),
         )
     except PARSE_ERRORS:
         return SharedValues(is_pending=True)  # the leader writes it again

@@ -395,6 +395,7 @@ def _docker_secret_node(secret: DockerSecret, patterns: Iterable[str]) -> _Graph
 def _keys_mentioned_by_version(version: SecretVersion) -> Iterator[Key]:
     source = version.identity.source
     yield source  # secrets of one path declare a value unused together
+    yield from version.fields.other_paths() if version.fields else ()  # their holds reach it
     yield from version.former_aliases
     yield from version.unchanged
     yield from (part.id for part in version.parts.values())

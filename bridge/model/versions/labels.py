@@ -8,9 +8,10 @@ name is never evidence of either. The state config's labels hold requests and ve
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from functools import wraps
+from functools import lru_cache, wraps
 
 from bridge.errors import PARSE_ERRORS
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.source import Identity, Source, source_from_label
 
 PREFIX = "vault-bridge."
@@ -168,6 +169,21 @@ def read_source(text: str) -> Source:
         KeyError, ValueError, TypeError: The label is damaged, or its kind of source is unknown.
     """
     return source_from_label(json.loads(text))
+
+
+def write_identity(identity: Identity) -> str:
+    """Serialise the identity of a version that another version's label refers to."""
+    source = source_label(identity.source)
+    return json.dumps([source, identity.path_created, identity.version, identity.created])
+
+
+@lru_cache(maxsize=256)
+def read_identity(text: str) -> Identity:
+    """Parse the output of ``write_identity``. Raises the errors of ``read_source``."""
+    source, path_created, version, created = json.loads(text)
+    parse_nanoseconds(path_created)
+    parse_nanoseconds(created)
+    return Identity(read_source(source), path_created, int(version), created)
 
 
 def identity_labels(instance: str, name: str, identity: Identity) -> dict[str, str]:

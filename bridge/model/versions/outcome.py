@@ -86,7 +86,8 @@ class FieldChanges:
         moved: The fields that got a new value, but whose former value is in another field.
         places: Those other fields, of this path or of another.
         unread: The versions in Vault that were missing when the former values of ``replaced`` were
-            compared with those of other secrets.
+            compared with those of other secrets. Those values must be kept.
+        lost: The versions in use of other secrets that Vault no longer has. They hold nothing up.
     """
 
     replaced: tuple[str, ...] = ()
@@ -98,6 +99,7 @@ class FieldChanges:
     moved: tuple[str, ...] = ()
     places: tuple[OtherPlace, ...] = ()
     unread: tuple[str, ...] = ()
+    lost: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, **names: set[Any]) -> FieldChanges:
@@ -113,7 +115,7 @@ class VersionOutcome:
         path: The secret's ``source``, or its ``rotate_on``.
         created: Vault's ``created_time`` of the version; empty for a generation of a role.
         fields: The changes of a KV version; None for a credential that Vault issues.
-        tested: Whether all tasks have it, and it counts as tested (``answer.py`` has the rule).
+        tested: Whether all tasks have it, and it counts as tested (``tested.py`` has the rule).
             Nobody is told to revoke a former value without that.
         former_version: The number of the version whose value is unused; None unless the state
             is "done", or if the number is unknown or ambiguous.
@@ -122,7 +124,7 @@ class VersionOutcome:
         untried: The version that was replaced before any service had it. It is not in ``freed``.
         bystanders: For a path with ``files: all``: the secrets of the fields that it has left
             alone, and to which an earlier write is unfinished.
-        tested_fields: For such a path: the replaced fields that count as tested, if not all do.
+        tested_fields: The replaced fields that count as tested, if not all do.
     """
 
     path: str
@@ -136,10 +138,6 @@ class VersionOutcome:
     untried: int | None = None
     bystanders: tuple[str, ...] = ()
     tested_fields: tuple[str, ...] = ()
-
-    def has_tested(self, fields: set[str]) -> bool:
-        """Return whether the new values of these replaced fields count as tested."""
-        return self.tested or fields.issubset(self.tested_fields)
 
     @property
     def has_reached_all_tasks(self) -> bool:

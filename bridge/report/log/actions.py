@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from bridge.decide.status.outcome.answer import outcomes_of
+from bridge.decide.status.outcome.answer import former_values_of
 from bridge.decide.status.subjects import subjects_of, version_subject
 from bridge.model.cycle.actions import (
     Action,
@@ -23,9 +23,9 @@ from bridge.model.reasons import Reason
 from bridge.model.reporting.events import Event
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds
-from bridge.report.revocation import revocation_advice
+from bridge.report.revocation import STILL_NEEDED, revocation_advice
 from bridge.runtime.logs import Log
 
 _SECONDS_TO_REPEAT_UNUSED = 600.0
@@ -95,13 +95,12 @@ class ActionLog:
             if condition and self._view.pending_request(RequestCommand.ROLLBACK, version.secret):
                 continue  # services may be about to return to it
             is_pruned = version.id not in self._view.version_by_id
-            fields = _unused_fields(version, condition, is_pruned=is_pruned) if condition else None
-            if condition and fields is not None:
-                advice = revocation_advice(condition, f"its {', '.join(fields) or 'value'}")
+            advice = _advice_on_unused_values(version, condition) if condition else ""
+            if advice:
                 log = self._log.bind(**version_subject(version, "").fields)
                 message = f"no service or task uses it. {advice}"
                 log.info(Event.UNUSED, reason=str(Reason.NO_LONGER_USED), message=message)
-            if is_pruned or fields is not None:
+            if is_pruned or advice:
                 del self._labelled_unused[version.id]
 
     def log_action(self, outcome: Outcome) -> None:
@@ -153,14 +152,16 @@ class ActionLog:
                 log.warning(Event.FAILED, wanted=action.summary, message=message)
 
 
-def _unused_fields(
-    version: SecretVersion, condition: Condition, *, is_pruned: bool
-) -> tuple[str, ...] | None:
-    """Return a version's unused fields, which are empty if all are; None if it has none."""
-    if not is_pruned:
-        return dict(condition.freed).get(version.name)
-    freed = (value for outcome in outcomes_of(condition) for value in outcome.freed)
-    return next((v.fields for v in freed if v.docker_secret == version.docker_name), None)
+def _advice_on_unused_values(version: SecretVersion, condition: Condition) -> str:
+    """Return a sentence for each answer on a version's unused values; empty if it has none."""
+    values = [value for value in former_values_of(condition) if value.version == version.name]
+    by_doubt = group_by_key((v.doubt, v) for v in values if v.doubt not in STILL_NEEDED)
+    sentences = []
+    for alike in by_doubt.values():
+        is_whole = alike[0].is_whole and len(by_doubt) == 1
+        names = "value" if is_whole else ", ".join(value.field for value in alike)
+        sentences.append(revocation_advice(alike[0], f"its {names}"))
+    return " ".join(sentences)
 
 
 def event_of(action: Action) -> Event:

@@ -114,4 +114,11 @@ def _with_pending_request(
         reason, message = condition.reason, f"{condition.message}. {message}"
         cause = Reason.WISHED
     # The request may bring back a version that is unused now, so no value may be retired.
-    return replace(condition, state=state, reason=reason, message=message, cause=cause, freed=())
+    return replace(
+        condition,
+        state=state,
+        reason=reason,
+        message=message,
+        cause=cause,
+        delivery=replace(condition.delivery, former=()),
+    )

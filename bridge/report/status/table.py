@@ -8,13 +8,14 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from bridge.decide.status.advice import advice_for_unchecked_credential
-from bridge.decide.status.outcome.answer import are_all_successors_tested, current_outcome
+from bridge.decide.status.outcome.answer import are_all_answers_revoke, former_values_of
 from bridge.model.advice.sentences import format_steps
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import rounded_duration_text, timestamp, timestamp_or_none
+from bridge.model.versions.former_value import FormerValue
 from bridge.model.versions.source import HAND_MADE_VERSION, InvalidatedBy
 from bridge.model.versions.version_name import VersionName, short_name
 from bridge.report.next_step import (
@@ -49,9 +50,10 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
                 "versions": list(condition.versions),
                 "unused": list(condition.unused),
                 "running_name": _docker_name(condition.running_name),
-                "unused_names": [name.short for name, fields in condition.freed if not fields],
+                "unused_names": [name.short for name in condition.unused_names],
                 "unused_fields": {name.short: list(fs) for name, fs in condition.unused_fields},
-                "tested": _tested_json(condition),
+                "tested": are_all_answers_revoke(condition),
+                "former": [_former_value_json(v) for v in former_values_of(condition)],
                 "created": timestamp_or_none(condition.created),
                 "failing": list(condition.failing_services),
                 "cause": condition.root_reason,
@@ -89,9 +91,14 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
     }
 
 
-def _tested_json(condition: Condition) -> bool | None:
-    outcome = current_outcome(condition)
-    return are_all_successors_tested(condition) if outcome and outcome.is_finished else None
+def _former_value_json(value: FormerValue) -> dict[str, Any]:
+    return {
+        "version": value.version.number,
+        "name": value.version.short,
+        "field": value.field or None,
+        "replaced_by": value.write or None,
+        "answer": value.answer,
+    }
 
 
 def _docker_name(name: VersionName | None) -> str | None:

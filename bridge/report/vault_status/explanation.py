@@ -7,6 +7,7 @@ from bridge.model.reasons import State
 
 ASK_OPERATORS = "ask the swarm's operators to"
 KEEP_FORMER_VALUE = "Do not revoke the former value"
+TEST_NEW_VALUE = "test the new value before you revoke the former one"
 UNTESTED = "The new one is untested"
 
 

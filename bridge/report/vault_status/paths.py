@@ -8,27 +8,17 @@ write 2 has failed, and write 3 is done.
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from bridge.decide.status.outcome.joined import joined_outcome
 from bridge.model.reasons import NOT_CONFIGURED, Reason, State
 from bridge.model.swarm.view import group_by_key
-from bridge.model.versions.outcome import OutcomeState, Version, VersionOutcome
+from bridge.model.versions.outcome import Version, VersionOutcome
 from bridge.report.vault_status.documents import SecretStatus
-from bridge.report.vault_status.field_changes import changes_of_write, unfinished_bystanders
+from bridge.report.vault_status.field_changes import unfinished_bystanders
 from bridge.report.vault_status.secret import outcomes_in_brief
 
 _STATES = (State.DEGRADED, State.HELD, State.ROLLING, State.SYNCED)
 _ROLLOUTS = ("held", "in progress", "idle")
-_OUTCOMES: tuple[OutcomeState, ...] = (
-    "failed",
-    "held",
-    "rolling",
-    "kept",
-    "retirement held",
-    "retiring",
-    "done",
-    "unchanged",
-    "first",
-)
-"""Each of the three has the worst first."""
+"""Both have the worst first."""
 
 _MAX_FIELDS_IN_SUMMARY = 3
 
@@ -141,23 +131,4 @@ def _joined_outcomes(
         late = tuple(sorted(filter(bystanders.__getitem__, bystanders)))
         if own:
             is_whole = len(own) == len(by_secret) - len(bystanders)
-            yield is_whole, replace(_joined_outcome(own), bystanders=late)
-
-
-def _joined_outcome(outcomes: Sequence[VersionOutcome]) -> VersionOutcome:
-    worst = min(outcomes, key=lambda outcome: _OUTCOMES.index(outcome.state))
-    alike = [outcome for outcome in outcomes if outcome.state == worst.state]
-    replacing = [outcome for outcome in outcomes if outcome.fields and outcome.fields.replaced]
-    is_tested = all(outcome.tested for outcome in replacing or outcomes)
-    return replace(
-        worst,
-        fields=changes_of_write(outcomes),
-        tested=is_tested,
-        tested_fields=() if is_tested else _tested_fields(replacing),
-        former_version=max(outcome.former_version or 0 for outcome in alike) or None,
-        freed=tuple(value for outcome in alike for value in outcome.freed),
-    )
-
-
-def _tested_fields(outcomes: Iterable[VersionOutcome]) -> tuple[str, ...]:
-    return changes_of_write(outcome for outcome in outcomes if outcome.tested).replaced
+            yield is_whole, replace(joined_outcome(own), bystanders=late)

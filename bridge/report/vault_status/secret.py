@@ -4,7 +4,13 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from bridge.decide.status.outcome.answer import current_outcome, guesses_behind, outcomes_of
+from bridge.decide.status.outcome.answer import (
+    current_outcome,
+    former_values_of,
+    guesses_behind,
+    outcomes_of,
+    refusal_of_current_version,
+)
 from bridge.decide.status.standing import setback_of
 from bridge.decide.versions.aliases import alias_removal_step, leftover_aliases
 from bridge.model.cycle.conditions import Condition, Obstacle
@@ -15,10 +21,12 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import timestamp, timestamp_or_none
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import KvDocument
+from bridge.model.versions.former_value import Answer
 from bridge.model.versions.outcome import Version, VersionOutcome
 from bridge.model.versions.source import Identity, InvalidatedBy, Source
-from bridge.report.vault_status.advice import RequestPath, VaultUserAdviser
+from bridge.report.vault_status.advice import Advice, RequestPath, VaultUserAdviser
 from bridge.report.vault_status.documents import Certificate, SecretStatus, ServiceStatus
+from bridge.report.vault_status.explanation import TEST_NEW_VALUE
 from bridge.report.vault_status.wording import Summary
 
 _MAX_OBSTACLES = 5
@@ -49,6 +57,8 @@ def secret_status(
     good = _restorable_version(condition, source, versions, world.vault)
     adviser = VaultUserAdviser(condition, source if condition.kind else None, good, inbox)
     advice = adviser.advice(obstacle.steps for obstacle in shown)
+    if not advice.to_do and _awaits_test(condition):
+        advice = Advice(TEST_NEW_VALUE, "test the new value", (TEST_NEW_VALUE,))
     is_removed = not condition.kind and condition.reason in NOT_CONFIGURED
     if is_removed and (aliases := leftover_aliases(versions, world.swarm)):
         parts = [f"only the leftover alias {', '.join(aliases)} has this path's value"]
@@ -61,6 +71,13 @@ def secret_status(
         next_step=advice.next_step,
         steps=advice.steps,
     )
+
+
+def _awaits_test(condition: Condition) -> bool:
+    outcome = current_outcome(condition)
+    if not (outcome and outcome.state == "done"):
+        return False
+    return any(value.answer == Answer.TEST_FIRST for value in former_values_of(condition))
 
 
 def _facts(
@@ -170,7 +187,12 @@ def _resume_time(condition: Condition, current: SecretVersion | None) -> str | N
 
 def _redacted_message(condition: Condition, versions: Sequence[SecretVersion]) -> str:
     """Return the message without lease ids and accessors, which Vault's errors may quote."""
-    message = _LEASE_ID.sub(r"\1...", condition.message)
+    message = condition.message
+    if condition.state == State.ROLLING and (
+        hold := refusal_of_current_version(condition.delivery)
+    ):
+        message = hold.message  # the progress is that of an earlier version
+    message = _LEASE_ID.sub(r"\1...", message)
     for leased in filter(None, (version.leased for version in versions)):
         for hidden in filter(None, (leased.lease, leased.accessor)):
             message = message.replace(hidden, "...")

@@ -14,6 +14,7 @@ from enum import StrEnum
 from math import ceil, inf
 
 from bridge import encode
+from bridge.decide.status.outcome.joined import changes_of_write, objection_to
 from bridge.errors import Exit
 from bridge.model.advice.sentences import RENAME_FIELD
 from bridge.model.configuration.desired import Content, Format, Tree
@@ -38,12 +39,12 @@ from bridge.report.vault_status.documents import (
 )
 from bridge.report.vault_status.explanation import (
     ASK_OPERATORS,
+    TEST_NEW_VALUE,
     summary_with_message,
 )
 from bridge.report.vault_status.field_changes import (
-    changes_of_write,
     sentences_on_fields,
-    steps_if_no_rotation,
+    steps_against,
     unfinished_bystanders,
 )
 from bridge.sources.kv.source import KvPrefix
@@ -347,7 +348,7 @@ def _verdicts_by_secret(
     others: Sequence[InstanceDocuments],
 ) -> dict[str, WaitVerdict]:
     bystanders, concerned = _bystanders_and_others(goal, (instance, *others))
-    objection = _why_write_is_no_rotation(goal, concerned) if goal.until_unused else None
+    objection = _verdict_on_objection(goal, concerned) if goal.until_unused else None
     verdicts = {}
     for name, status in instance.secrets.items():
         if status is None or not heartbeat.confirms_up_to_date(SECRETS + name):
@@ -483,10 +484,10 @@ def _advice_to_wait_for_newest(goal: WaitGoal, status: SecretStatus) -> str:
     return "wait for the current version: leave out --version"
 
 
-def _why_write_is_no_rotation(
+def _verdict_on_objection(
     goal: WaitGoal, statuses: Sequence[SecretStatus | None]
 ) -> WaitVerdict | None:
-    """Return the result ``HELD`` if the write has replaced no value, or may have misspelt a field.
+    """Return the result ``HELD`` if ``objection_to`` has one to the write.
 
     The question is about all secrets of the path together, since a field such as a user name may
     stay while another is replaced. It is open as long as any of them is unfinished.
@@ -497,10 +498,11 @@ def _why_write_is_no_rotation(
         if outcome is None or not outcome.is_finished:
             return None
         outcomes.append(outcome)
-    changes = changes_of_write(outcomes)
-    steps = steps_if_no_rotation(outcomes, changes, goal.fields) if outcomes else []
-    if not steps:
+    objection = objection_to(outcomes, goal.fields) if outcomes else None
+    if objection is None:
         return None
+    changes = changes_of_write(outcomes)
+    steps = steps_against(objection, changes, goal.fields)
     earlier = [
         outcome.version
         for status in filter(None, statuses)
@@ -524,6 +526,8 @@ def _verdict_from_status(result: WaitResult, status: SecretStatus) -> WaitVerdic
     text = summary_with_message(status.summary, message, status.state)
     reasons = ADVANCING | {Reason.WAITING_FOR_TURN}
     advances = result == WaitResult.ROLLING and any(s.reason in reasons for s in status.services)
+    if status.steps[:1] == (TEST_NEW_VALUE,):
+        return WaitVerdict(result, text)  # `wait` advises on that once all swarms have answered
     return WaitVerdict(result, text, status.to_do, steps=status.steps, is_advancing=advances)
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass
 
-from bridge.decide.status.outcome.answer import current_outcome
+from bridge.decide.status.outcome.answer import current_outcome, former_values_of
 from bridge.decide.status.standing import Setback
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
@@ -13,7 +13,11 @@ from bridge.model.text.times import timestamp_or_none
 from bridge.model.versions.outcome import FieldChanges, VersionOutcome
 from bridge.report.next_step import unconfirmed_users_warning
 from bridge.report.vault_status.documents import Certificate
-from bridge.report.vault_status.field_changes import shared_values_text, unread_versions_text
+from bridge.report.vault_status.field_changes import (
+    doubt_text,
+    shared_values_text,
+    unread_versions_text,
+)
 
 _ALTHOUGH_IN_USE = {
     Reason.UP_TO_DATE: "its rotation is not finished",
@@ -147,7 +151,7 @@ def _where_it_failed(setback: Setback) -> str:
     return f"{where} and was rolled back" if setback.is_rolled_back else where
 
 
-def _former_value_text(outcome: VersionOutcome) -> str:
+def _former_value_text(outcome: VersionOutcome, condition: Condition) -> str:
     """Return the end of a summary, which says what ``wait`` says about the former value."""
     state, changes = outcome.state, outcome.fields or FieldChanges()
     if state in ("first", "retirement held"):
@@ -158,20 +162,24 @@ def _former_value_text(outcome: VersionOutcome) -> str:
         return f"; {shared_values_text(changes)}"
     if state == "unchanged":
         return "; it did not change the value that tasks had"
+    unused = "; the former value is unused"
     if changes.not_compared:
         return "; the former version is unused, but its values were not compared"
-    if changes.unread:
-        return f"; the former version is unused, but {unread_versions_text(changes)}"
     if changes.unchanged:
         names = abbreviated_list(changes.replaced + changes.removed)
-        return f"; only the former value of {names} is unused"
-    return "; the former value is unused"
+        unused = f"; only the former value of {names} is unused"
+    values = former_values_of(condition)
+    origin = max((value.write for value in values), default=0)  # later writes may repeat it
+    own = (value for value in values if value.field in changes.replaced and value.write == origin)
+    doubts = [doubt_text(value.doubt, value.changes) for value in own if value.doubt][:1]
+    doubts += [unread_versions_text(changes.lost)] if changes.lost else []
+    return f"{unused}, but {', and '.join(doubts)}" if doubts else unused
 
 
 def _summary_without_hold(condition: Condition, name: str, used: str) -> str:
     outcome = current_outcome(condition)
     has_arrived = outcome is not None and outcome.has_reached_all_tasks
-    former = _former_value_text(outcome) if outcome and has_arrived else ""
+    former = _former_value_text(outcome, condition) if outcome and has_arrived else ""
     if condition.reason == Reason.RELEASE_ROLLED_BACK:
         return f"{used}{former}; Swarm rolled back a release that named a retired version"
     if condition.delivery.is_issuing:

@@ -8,11 +8,21 @@ import json
 import secrets
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from functools import cache
 
 from bridge.model.content.fields import comparable_values, has_value
-from bridge.model.content.values import MIN_COMPARED_LENGTH, credential_in, values_in
+from bridge.model.content.values import (
+    MIN_COMPARED_LENGTH,
+    credential_in,
+    is_named_like_credential,
+    is_user_or_host,
+    pieces_of,
+    spellings_of,
+)
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.source import Identity, Source
+
+PIECE_BYTES = 8
 
 _MAX_WRITES = 11
 """A path's latest versions whose digests are kept: one, and the ten that Vault has by default."""
@@ -23,15 +33,31 @@ class FieldDigest:
     """The digests of one field, or of one leaf of nested JSON.
 
     Attributes:
+        whole: That of its text; empty for an empty field.
         credential: That of its password if it is a URL; otherwise the same as ``whole``.
-        contained: Those of all the values in it: see ``values_in``. Empty for an empty field.
-        short: Those among them that are too short to be compared across paths.
+        pieces: Those of its pieces, one after another, in each spelling.
+        sought: Those of the pieces of the part that others would contain.
+        anchor: That of the longest piece of that part.
+        is_name: Whether it seems to be a user or a host.
+        is_distinctive: Whether it is no name, and too long to lie in another path by chance.
+        is_credential: Whether it is no name or short setting, so that somebody may revoke it.
     """
 
     whole: bytes
     credential: bytes
-    contained: tuple[bytes, ...]
-    short: tuple[bytes, ...]
+    pieces: bytes
+    sought: bytes
+    anchor: bytes
+    is_name: bool
+    is_distinctive: bool
+    is_credential: bool
+
+    def contains(self, value: FieldDigest) -> bool:
+        """Return whether it has a value. A short setting or a name lies in no longer text."""
+        if not value.whole:
+            return False
+        is_sought = (value.is_distinctive or value.is_credential) and not self.is_name
+        return self.credential == value.credential or (is_sought and value.sought in self.pieces)
 
 
 Digests = Mapping[str, FieldDigest]
@@ -50,7 +76,7 @@ class ValueDigests:
         """Keep the digests of a version."""
         if self.known(identity) is None:
             values = comparable_values(fields)
-            digests = {name: self._digest_of_field(text) for name, text in values.items()}
+            digests = {name: self.digest_of(name, text) for name, text in values.items()}
             self._by_source.setdefault(identity.source, {})[identity] = digests
             # Without the right `patch`, `vault kv patch` stores the null that removes a field.
             self._exact[identity] = {
@@ -86,21 +112,30 @@ class ValueDigests:
             if not versions:
                 del self._by_source[source]
 
-    def _digest_of_field(self, text: str) -> FieldDigest:
-        digests = {value: self._digest(value) for value in values_in(text)}
-        whole = digests.get(text, b"")
+    def digest_of(self, name: str, text: str) -> FieldDigest:
+        """Return the digests of a field, or of any other named text. They are not kept."""
+        credential, is_name = credential_in(text), is_user_or_host(name, text)
+        is_long = len(credential) >= MIN_COMPARED_LENGTH
+        sought = credential if is_long else text
+        digest = cache(self._digest)
+        pieces = {each: list(pieces_of(each)) for each in {sought, *spellings_of(text)}}
+        joined = {each: b"".join(map(digest, pieces[each])) for each in sorted(pieces)}
         return FieldDigest(
-            whole=whole,
-            credential=digests.get(credential_in(text), whole),
-            contained=tuple(sorted(digests.values())),
-            short=tuple(
-                sorted(d for value, d in digests.items() if len(value) < MIN_COMPARED_LENGTH)
-            ),
+            whole=digest(text) if text else b"",
+            credential=digest(credential) if text else b"",
+            pieces=bytes(PIECE_BYTES).join(joined.values()),
+            sought=joined[sought],
+            anchor=digest(max(pieces[sought], key=len, default="")),
+            is_name=is_name,
+            is_distinctive=len(sought) >= MIN_COMPARED_LENGTH and not is_name,
+            is_credential=bool(text)
+            and not is_name
+            and (is_long or is_named_like_credential(name)),
         )
 
     def _digest(self, value: str) -> bytes:
         data = value.encode(errors="surrogatepass")
-        return hashlib.blake2b(data, key=self._key, digest_size=16).digest()
+        return hashlib.blake2b(data, key=self._key, digest_size=PIECE_BYTES).digest()
 
 
 def time_of_write(identity: Identity) -> int:

@@ -106,7 +106,9 @@ class Outputs(OneService):
         assert self.status()[0] == 0
         assert self.unused_in_status() == self.unused_in_log() == unused
         assert sorted(self.freed_by_wait()) == unused
-        assert self.in_vault().rows["db"].summary.endswith("; the former value is unused")
+        row = self.in_vault().rows["db"]
+        assert row.summary.endswith("; the former value is unused, but the new one is untested")
+        assert row.next_step == "test the new value"
         assert self.page_row().standing == "current"
         assert "Do not revoke" not in " ".join(self.page_row().details.revocation)
         assert self.audited().is_complete

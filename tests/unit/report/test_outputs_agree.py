@@ -23,6 +23,7 @@ from bridge.report.status.one_secret import print_secret_details
 from bridge.report.status.table import print_status, status_json
 from bridge.report.vault_status.inventory import row_exit_code
 from bridge.report.vault_status.verdict import WaitGoal
+from bridge.servers.prechecks import PrecheckFailure
 from tests.model.harness.status import Status
 from tests.support.fakes.cluster import POISON
 from tests.support.one_service import NANO, OneService
@@ -185,14 +186,6 @@ def a_former_task_is_on_a_node_that_is_down(day):
     day.write("second")
 
 
-def the_next_rotation_has_begun(day):
-    day.write("second")
-    day.said.truncate(0)
-    day.said.seek(0)
-    day.vault.write("db", "third")
-    day.until(lambda: day.up == ["third"], 20)
-
-
 def a_task_has_just_crashed_on_the_value(day):
     day.write("second")
     day.said.truncate(0)
@@ -213,7 +206,6 @@ def a_task_has_just_crashed_on_the_value(day):
         (rollouts_are_paused, True, HELD, KEEP),
         (the_same_value_is_written, True, ARRIVED, KEEP),
         (a_former_task_is_on_a_node_that_is_down, True, ARRIVED, KEEP),
-        (the_next_rotation_has_begun, True, UNDER_WAY, KEEP),
         (a_task_has_just_crashed_on_the_value, True, ARRIVED, KEEP),
     ],
 )
@@ -228,6 +220,41 @@ def test_all_outputs_agree(situation, has_precheck, new_value, former_value):
         assert history.rotations[-1].tested is (former_value == REVOKE)
         waited = result_as_json(*day.wait(until_unused=True))
         assert waited["exit_code"] == (0 if former_value == REVOKE else 3)
+
+
+@pytest.mark.parametrize("third", ["third", POISON])
+def test_the_next_rotation_takes_no_answer_back(third):
+    day = Outputs(has_precheck=True)
+    day.write("second")
+    day.vault.write("db", third)
+    for _ in range(20):
+        day.seconds_pass(1)
+        (status,) = status_json(day.plan.conditions)["secrets"]
+        first, *others = status["former"]
+        assert (first["name"], first["replaced_by"], first["answer"]) == ("v1", 2, REVOKE)
+        lines = day.page_details().revocation
+        assert "Unused: db_v1 (replaced by version 2). You can revoke these values." in lines
+        if day.up == [third]:
+            break
+    assert [(value["name"], value["answer"]) for value in others] == [("v2", KEEP)]
+    assert day.on_the_former_value()["wait"] == KEEP
+    on_new = day.on_the_new_value()
+    assert on_new == dict.fromkeys(on_new, UNDER_WAY if third == "third" else on_new["wait"])
+
+
+def test_a_refusal_is_said_while_an_earlier_version_bakes(monkeypatch):
+    day = Outputs(has_precheck=True)
+    tasks_are_baking(day)
+    refused = Future()
+    refused.set_result(PrecheckFailure("db refuses it", is_refusal=True))
+    monkeypatch.setattr(prechecks, "start_in_thread", lambda _try: refused)
+    day.write("typo", 6)
+    assert day.plan.conditions[0].services[0].phase == "Baking"
+    (result,) = result_as_json(*day.wait(until_unused=False))["results"]
+    assert result["result"] == HELD
+    assert result["message"].startswith("v3 is held (PrecheckFailed)")
+    assert "db refuses it" in result["message"]
+    assert "tasks run" not in result["message"]
 
 
 def test_no_command_succeeds_while_wait_doubts_a_synced_secret():

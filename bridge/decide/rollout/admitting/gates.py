@@ -25,6 +25,7 @@ from bridge.decide.rollout.situations.failed_release import (
     failed_release_of,
     hold_during_failed_release,
 )
+from bridge.decide.rollout.situations.failed_value import hold_if_contained_value_failed
 from bridge.decide.rollout.situations.harmful_restart import (
     hold_if_restart_may_harm,
     is_restart_held,
@@ -552,6 +553,7 @@ def admission_gates(peers: Peers) -> Sequence[Callable[[Assessment, Binding], Ho
         hold_if_no_node_takes_task,
         _hold_if_other_update_runs,
         partial(_hold_if_version_failed_on_other_service, peers),
+        hold_if_contained_value_failed,
         hold_during_failed_release,
         partial(_hold_if_version_is_suspect_on_other_service, peers),
         partial(_hold_if_other_service_down, peers),

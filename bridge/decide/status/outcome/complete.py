@@ -9,15 +9,11 @@ from functools import lru_cache
 
 from bridge.decide.context import Context
 from bridge.decide.status.outcome.obstacles import note_on_guessed_worker, note_on_job_at_zero
-from bridge.decide.versions.pairs import files_of_fitting_pairs
 from bridge.decide.versions.use import has_service_run_version
-from bridge.model.configuration.desired import ServiceKind
-from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.conditions import Condition, ServiceCondition, ServiceEvidence
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import RequestCommand
-from bridge.model.stored.same_content import were_bytes_verified
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.service_kinds import must_wait_until_version_is_confirmed
@@ -85,11 +81,8 @@ def evidence_of(
         return _shared_evidence(job_note=job_note)
     is_well = rollout is None or not (rollout.unhealthy or rollout.phase == Phase.UNKNOWN)
     resting = rollout.resting if rollout else 0
-    files = frozenset(reference.file for reference in service.references_to([complete.id]))
     return _shared_evidence(
         is_up=is_well and _do_all_tasks_run(complete, service, context.swarm, resting),
-        files=files,
-        tested_files=_tested_files(files, complete, service, context),
         guess=note_on_guessed_worker(service) if context.rollout.guesses_workers else None,
         job_note=job_note,
     )
@@ -106,38 +99,3 @@ def _do_all_tasks_run(
         return version.is_rollout_complete or has_service_run_version(service, version, swarm)
     up = sum(task.running and not task.lost for task in tasks) + resting
     return version.is_rollout_complete and up >= service.desired_tasks
-
-
-def _tested_files(
-    files: frozenset[str], version: SecretVersion, service: Service, context: Context
-) -> frozenset[str]:
-    """Return those of a service's files that count as tested.
-
-    A health check or a finished run tests no KV value: the check may ask the database while the
-    payment key has a typo.
-    """
-    if version.leased:
-        return files if _has_worked_with_credential(version, service, context) else frozenset()
-    if _has_passed_verify(version, service, context):
-        return files
-    return files & files_of_fitting_pairs(version, service, context.swarm, context.now)
-
-
-def _has_passed_verify(version: SecretVersion, service: Service, context: Context) -> bool:
-    """Return whether a probe has passed on these bytes. One that was set up later has not run."""
-    if not probe_for(service.name, context.desired.verify):
-        return False
-    versions = context.swarm.versions_of(version.instance, version.secret)
-    return were_bytes_verified(version, versions, service.id)
-
-
-def _has_worked_with_credential(version: SecretVersion, service: Service, context: Context) -> bool:
-    """Return whether a check or a run has passed on a credential of Vault's, which has no typo."""
-    # A health check that only the image defines does not show in the spec.
-    is_checked = service.has_health_test or probe_for(service.name, context.desired.verify)
-    if is_checked and has_service_run_version(service, version, context.swarm):
-        return True
-    if not service.is_job and service.configured_kind != ServiceKind.WORKER:
-        return False  # a server may exit with 0 on a mistyped password
-    tasks = context.swarm.tasks_by_service.get(service.id, ())
-    return any(task.exited_with_0 and version.id in task.secret_ids for task in tasks)

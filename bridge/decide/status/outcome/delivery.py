@@ -1,14 +1,18 @@
 """The step of a cycle that adds to each secret's condition how far its versions have come."""
 
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import repeat
 
 from bridge.decide.context import Context
+from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.outcome import obstacles
+from bridge.decide.status.outcome.answer import refusal_of_current_version
 from bridge.decide.status.outcome.complete import complete_version, evidence_of
-from bridge.decide.status.outcome.former import FormerValues, former_values
+from bridge.decide.status.outcome.former import Retirement, retirement_before
+from bridge.decide.status.outcome.tested import ALL_FIELDS, untested_fields
+from bridge.decide.status.outcome.values import former_values
 from bridge.decide.status.outcome.writes import (
     MAX_RECENT_WRITES,
     Progress,
@@ -24,7 +28,6 @@ from bridge.model.cycle.actions import Action, Annotate, CreateSecret, MintGener
 from bridge.model.cycle.conditions import Condition, Delivery, Obstacle, ServiceCondition
 from bridge.model.cycle.rollout import Phase, RolloutStatus
 from bridge.model.reasons import Reason, State
-from bridge.model.stored.content_dates import FieldRecord
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.documents import KvDocument
@@ -69,7 +72,11 @@ class Decided:
 
 
 def with_delivery(
-    condition: Condition, row: StatusRow, decided: Decided, context: Context
+    condition: Condition,
+    row: StatusRow,
+    findings: SecretFindings,
+    decided: Decided,
+    context: Context,
 ) -> Condition:
     """Return a secret's condition with the outcomes of its versions, and its services' evidence."""
     swarm, source = context.swarm, condition.source
@@ -89,7 +96,7 @@ def with_delivery(
         replace(s, evidence=evidence_of(s, complete, decided.rollouts.get(s.name), context))
         for s in condition.services
     )
-    former = _former_values(condition, complete, versions, context)
+    former = _retirement(condition, complete, versions, context)
 
     # Say whether the rollout goes on by itself, and what it waits for.
     needed = former.needed if all(service.evidence.is_up for service in services) else ()
@@ -111,6 +118,7 @@ def with_delivery(
         former=former,
     )
     claimed = tuple(_outcomes(source, versions, row, progress, delivery, context))
+    claimed = _with_tests(claimed, complete, condition, context)
     reason = _reason_of_hold(condition, row, decided, is_mirrored=current is not None)
     delivery = replace(
         delivery,
@@ -119,11 +127,10 @@ def with_delivery(
         reason=reason,
         is_issuing=_is_issuing(source, reason, is_created=row.name in decided.creating),
         obstacles=tuple(waits_for),
-        files_to_test=_files_to_test(complete, claimed),
-        files_with_successors=_files_with_successors(complete, versions),
-        has_precheck=delivery.has_precheck or _has_passed_precheck(complete, claimed),
     )
-    return replace(condition, services=services, delivery=delivery)
+    condition = replace(condition, services=services, delivery=delivery)
+    values = former_values(condition, row.target, findings, context) if row.target else ()
+    return replace(condition, delivery=replace(delivery, former=values)) if values else condition
 
 
 def _delivery_facts(
@@ -144,13 +151,13 @@ def _delivery_facts(
     return Delivery(
         crash_loop=next(filter(None, crash_loops), None) if secret else None,
         has_planned_step=is_queued or row.name in decided.moving,
+        repeats_login=bool(secret and secret.login_precheck),
         holds=tuple(h for h in row.holds_except_routine_waits() if h.reason not in _HOLD_NO_UPDATE),
         rotate_on=rotate_on,
         seen=seen,
         current_id=_current_id(source, versions, row, seen),
         field_of=secret.field_of if secret else versions[0].field_of,
         untouched=_untouched_writes(row, document),
-        has_precheck=bool(secret and secret.login_precheck),
         in_tasks=_ids_among(ids, swarm.secret_ids_of_live_tasks),
         in_specs=_ids_among(ids, swarm.services_by_secret),
         in_use=_ids_among(ids, swarm.used_secret_ids),
@@ -208,19 +215,19 @@ def _ids_outside_vault(
             yield version.id
 
 
-def _former_values(
+def _retirement(
     condition: Condition,
     complete: SecretVersion | None,
     versions: Sequence[SecretVersion],
     context: Context,
-) -> FormerValues:
+) -> Retirement:
     delivery = condition.delivery
     is_leased = condition.source is not None and condition.source.leased
     current = context.swarm.version_by_id.get(delivery.current_id)
     if complete is None or not (is_leased or write_of(complete) == write_of(current)):
-        return FormerValues()  # a later write may bring any of them back
+        return Retirement()  # a later write may bring any of them back
     outside, has_hand_made = delivery.outside_vault, bool(condition.hand_made)
-    return former_values(complete, versions, outside, context, has_hand_made=has_hand_made)
+    return retirement_before(complete, versions, outside, context, has_hand_made=has_hand_made)
 
 
 def _has_service_on_hand_made_secret(condition: Condition) -> bool:
@@ -250,44 +257,23 @@ def _outcomes(
     yield from outcomes_of_writes(source, document, progress, records, tuple(sorted(named or ())))
 
 
-def _untested_fields(complete: SecretVersion, outcomes: Iterable[VersionOutcome]) -> set[str]:
-    """Return the replaced fields that no precheck has tested."""
-    replaced = set(complete.fields.replaced if complete.fields else ())
+def _with_tests(
+    outcomes: Sequence[VersionOutcome],
+    complete: SecretVersion | None,
+    condition: Condition,
+    context: Context,
+) -> tuple[VersionOutcome, ...]:
+    if complete is None:
+        return tuple(outcomes)
     # A later write with the same values replaces nothing, and must not hide an untested field.
-    return replaced.union(*(o.fields.replaced for o in outcomes if o.fields)) - complete.prechecked
-
-
-def _has_passed_precheck(
-    complete: SecretVersion | None, outcomes: Iterable[VersionOutcome]
-) -> bool:
-    return bool(
-        complete and complete.has_passed_precheck and not _untested_fields(complete, outcomes)
+    replaced = set(complete.fields.replaced if complete.fields else ())
+    replaced.update(*(outcome.fields.replaced for outcome in outcomes if outcome.fields))
+    untested = untested_fields(complete, replaced or [ALL_FIELDS], condition, context)
+    tested = tuple(sorted(replaced - untested)) if untested else ()
+    return tuple(
+        replace(o, tested=not untested, tested_fields=tested) if o.has_reached_all_tasks else o
+        for o in outcomes
     )
-
-
-def _files_to_test(
-    complete: SecretVersion | None, outcomes: Iterable[VersionOutcome]
-) -> tuple[frozenset[str], ...]:
-    record = complete.fields if complete else None
-    if not (complete and record and record.files):
-        return ()
-    return _files_with(_untested_fields(complete, outcomes), record)
-
-
-def _files_with_successors(
-    complete: SecretVersion | None, versions: Iterable[SecretVersion]
-) -> tuple[frozenset[str], ...]:
-    if not (complete and complete.fields):
-        return ()
-    gone = {name for v in versions if v.unused for name in complete.fields.gone.get(v.id, ())}
-    return _files_with(
-        gone.intersection(complete.fields.dates) - complete.prechecked, complete.fields
-    )
-
-
-def _files_with(fields: set[str], record: FieldRecord) -> tuple[frozenset[str], ...]:
-    files = record.files or {"": fields}
-    return tuple(frozenset(f for f in files if name in files[f]) for name in sorted(fields))
 
 
 def _rollout_state(
@@ -296,6 +282,8 @@ def _rollout_state(
     """Return whether a rollout goes on by itself, and the obstacles that explain that."""
     parts: list[Condition | ServiceCondition] = [condition, *condition.services]
     is_moving = any(part.state == State.ROLLING or part.reason in _TEMPORARY for part in parts)
+    if refusal_of_current_version(delivery):
+        return "held", waits_for  # although services may still be rolled to an earlier one
     if is_moving or delivery.has_planned_step or condition.name in decided.creating:
         return "in progress", waits_for
     if _shown_hold(condition) or any(obstacle.holds for obstacle in waits_for):

@@ -31,8 +31,8 @@ FormerState = Literal[
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class FormerValues:
-    """The values that services had before the complete version. By default all are in use.
+class Retirement:
+    """How far the complete version has retired the values before it. By default all are in use.
 
     Attributes:
         of_write: The state of the value that the complete version itself has replaced.
@@ -45,6 +45,7 @@ class FormerValues:
             A value has no fields if no record has their names.
         places: The fields of other secrets that keep one of those values in use.
         unread: The versions that the bridge could not read, to compare those values with others.
+        lost: The versions in use of other secrets that Vault no longer has.
     """
 
     of_write: FormerState = "in use"
@@ -54,16 +55,17 @@ class FormerValues:
     freed: tuple[FreedValue, ...] = ()
     places: tuple[OtherPlace, ...] = ()
     unread: tuple[str, ...] = ()
+    lost: tuple[str, ...] = ()
 
 
-def former_values(
+def retirement_before(
     complete: SecretVersion,
     versions: Sequence[SecretVersion],
     outside_vault: Collection[str],
     context: Context,
     *,
     has_hand_made: bool,
-) -> FormerValues:
+) -> Retirement:
     """Return what became of the values before Vault's current version, which all services have.
 
     Args:
@@ -77,14 +79,14 @@ def former_values(
     has_users = _has_users(complete, versions, swarm)
     needed = list(_needed_versions(complete, others, context, has_users=has_users))
     if may_task_have_adopted_value(versions, swarm):
-        return FormerValues(needed=needed)
+        return Retirement(needed=needed)
 
     replaced = _replaced_versions(complete, versions, same) or others
     shared = (stored_shared_values(complete) or NOTHING_SHARED).about(each.id for each in replaced)
     state: FormerState = "in use" if needed or has_hand_made or shared.is_open else "unused"
     earlier = [version for version in versions if version.identity != complete.identity]
     of_write = _state_for_write(complete, earlier, same, state, has_users=has_users)
-    return FormerValues(
+    return Retirement(
         of_write="in use" if has_hand_made else of_write,
         of_rotation=state if _has_content_rotated(complete, earlier, same) else "unchanged",
         needed=needed,
@@ -92,6 +94,7 @@ def former_values(
         freed=tuple(dict.fromkeys(_freed_values(complete, versions, same, outside_vault, swarm))),
         places=shared.lasting_places(complete.identity.source.full_path),
         unread=tuple(filter(None, shared.uncompared.values())),
+        lost=shared.lost,
     )
 
 

@@ -4,10 +4,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bridge.decide.credentials.due import unanswered_rotation_request
-from bridge.decide.status.outcome.former import FormerState, FormerValues
+from bridge.decide.status.outcome.former import FormerState, Retirement
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason
 from bridge.model.stored.content_dates import FieldRecord
+from bridge.model.stored.replaced import ContentOrigin
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import KvDocument
@@ -43,7 +44,7 @@ class Progress:
     current: SecretVersion | None
     complete: SecretVersion | None
     failed: Sequence[SecretVersion]
-    former: FormerValues
+    former: Retirement
 
 
 def write_of(version: SecretVersion | None) -> Version | None:
@@ -88,7 +89,8 @@ def outcomes_of_writes(
             outcome = replace(outcome, fields=fields)
             if complete in {write, current} - {None}:
                 outcome = _once_all_tasks_have_it(outcome, progress, former)
-                yield _with_freed_fields(outcome, fields, records.get(write.version), writes)
+                outcome = _with_freed_fields(outcome, fields, records.get(write.version), writes)
+                yield _with_first_version_named(outcome, since)
             else:
                 yield _unfinished(outcome, progress, has_failed=bool(failed & {write, current}))
         elif write in failed:
@@ -166,7 +168,7 @@ def _field_changes(
     return _with_other_places(changes, progress.former)
 
 
-def _with_other_places(changes: FieldChanges, values: FormerValues) -> FieldChanges:
+def _with_other_places(changes: FieldChanges, values: Retirement) -> FieldChanges:
     """Return the changes in which a field counts as moved if another secret has its value."""
     places = [place for place in values.places if place.field in changes.replaced + changes.moved]
     shared = {place.field for place in places}
@@ -178,6 +180,7 @@ def _with_other_places(changes: FieldChanges, values: FormerValues) -> FieldChan
         not_compared=tuple(name for name in changes.not_compared if name not in shared),
         places=tuple(sorted({*changes.places, *places})),
         unread=tuple(sorted(set(values.unread))) if replaced else (),
+        lost=values.lost if replaced else (),
     )
 
 
@@ -211,7 +214,7 @@ def _recorded_changes(
 
 
 def _changes_without_record(
-    former: FormerState, values: FormerValues, fields: tuple[str, ...], *, is_rotation: bool
+    former: FormerState, values: Retirement, fields: tuple[str, ...], *, is_rotation: bool
 ) -> FieldChanges:
     if former == "unchanged":
         return FieldChanges(unchanged=fields)
@@ -244,6 +247,16 @@ def _with_freed_fields(
         _with_replaced_fields(v, outcome, changes, describes_all=describes_all) for v in values
     )
     return replace(outcome, freed=tuple(value for value in freed if value.fields))
+
+
+def _with_first_version_named(
+    outcome: VersionOutcome, since: ContentOrigin | None
+) -> VersionOutcome:
+    """Name version 1 if version 2 has replaced it so soon that it had not stayed up yet."""
+    is_unnamed = outcome.state == "done" and not (outcome.former_version or outcome.freed)
+    if is_unnamed and since and since.version - 1 == 1:
+        return replace(outcome, former_version=1)
+    return outcome
 
 
 def _with_replaced_fields(

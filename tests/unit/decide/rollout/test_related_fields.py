@@ -49,9 +49,13 @@ def test_a_tested_write_does_not_vouch_for_an_earlier_untested_one():
 
     shop.patch(KEY="key-wrong")
     shop.patch(DB="db-three-3")
-    assert "untested" in advice(shop)
-    assert "You can revoke" not in advice(shop)
-    assert status_json(shop.plan.conditions)["secrets"][0]["tested"] is False
+    (status,) = status_json(shop.plan.conditions)["secrets"]
+    answers = {(v["field"], v["replaced_by"], v["answer"]) for v in status["former"]}
+    assert answers == {("DB", 2, "revoke"), ("KEY", 3, "test first"), ("DB", 4, "revoke")}
+    assert status["tested"] is False
+    for line in revocation_lines(shop.plan.conditions):
+        assert ("You can revoke" in line, "untested" in line) == ("DB of" in line, "KEY of" in line)
+    assert shop.wait(assumes_tested=False)["exit_code"] == 0
 
 
 def test_an_untested_field_does_not_hold_the_tested_one_of_its_write():
@@ -63,6 +67,7 @@ def test_an_untested_field_does_not_hold_the_tested_one_of_its_write():
         result = shop.wait(fields=fields, assumes_tested=False)
         assert result["exit_code"] == 3
         assert "former value of KEY. The new one is untested" in result["text"]
+        assert "Do not revoke the former value of KEY." in result["text"]
 
 
 def test_a_failed_verification_that_an_expiry_overrules_is_no_test(monkeypatch):

@@ -6,7 +6,7 @@ import pytest
 
 from bridge.decide.context import Context
 from bridge.decide.status.outcome.answer import current_outcome, outcomes_of
-from bridge.decide.status.outcome.complete import evidence_of
+from bridge.decide.status.outcome.tested import ALL_FIELDS, untested_fields
 from bridge.model.configuration.desired import Format, ServiceKind
 from bridge.model.configuration.probe import Probe
 from bridge.model.cycle.conditions import ServiceCondition
@@ -26,6 +26,7 @@ from tests.support.builders import (
     world_of,
 )
 from tests.support.pem import NEW, OLD
+from tests.unit.report.row_scenes import held
 
 
 @pytest.mark.parametrize(
@@ -58,7 +59,9 @@ def test_what_counts_as_a_test(fields, probed, state, tests_kv, tests_issued):
         desired = replace(desired_of("api"), verify=(Probe(services=probed),))
         context = Context(desired, replace(world, swarm=swarm), Memory(), NOW)
         api = ServiceCondition(name="api", version=1, state=State.SYNCED, reason=Reason.UP_TO_DATE)
-        assert bool(evidence_of(api, swarm.versions[0], None, context).tested_files) is expected
+        condition = replace(held(Reason.PAUSED), services=(api,))
+        untested = untested_fields(swarm.versions[0], [ALL_FIELDS], condition, context)
+        assert (not untested) is expected
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.stored.requests import OperatorRequest, RequestCommand
 from bridge.model.swarm.service import UpdateState
+from bridge.model.versions.former_value import FormerValue
 from bridge.model.versions.labels import GOOD
 from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import VersionName
@@ -144,7 +145,9 @@ def test_a_rollback_names_its_version(wish: OperatorRequest, to: str) -> None:
     world = world_of(document(1), [OLD], SERVICES)
     plan = plan_of(desired_of("api", "web"), world)
     assert plan.conditions[0].state == State.SYNCED
-    plan = replace(plan, conditions=(replace(plan.conditions[0], freed=((VersionName(1), ()),)),))
+    unused = FormerValue(version=VersionName(1), doubt=None, is_marked=True, is_whole=True)
+    delivery = replace(plan.conditions[0].delivery, former=(unused,))
+    plan = replace(plan, conditions=(replace(plan.conditions[0], delivery=delivery),))
     (condition,) = plan_as_shown_by_status(plan, {"db": wish}, "").conditions
     assert condition.unused == ()
     assert (condition.state, condition.message.partition(";")[0]) == (

@@ -121,7 +121,8 @@ def test_no_hand_made_copy_of_the_new_value_is_named():
     stack = moved_in(has_alias=False, pay="kept", mail="kept")
     stack.rotate("kept")
     assert freed(stack) == ["db (version 1 in Vault)"]
-    assert [(name.short, fields) for name, fields in stack.condition.freed] == [("db", ())]
+    assert [name.short for name in stack.condition.unused_names] == ["db"]
+    assert not stack.condition.unused_fields
 
 
 def rotated(*former, labels=None):

@@ -1,0 +1,88 @@
+"""No task lacks a working value because somebody has revoked what an output allowed."""
+
+import pytest
+
+from tests.model.harness.runs import in_batches, run, run_batch
+from tests.model.models.revoking import DB, KEY, Revoking
+
+STEPS = 6
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_team_does_what_the_bridge_says(seed):
+    run(Revoking, seed, steps=STEPS)
+
+
+@in_batches
+def test_a_team_does_so_in_many_histories(batch):
+    run_batch(Revoking, batch, examples=300, steps=STEPS)
+
+
+def team(form, checks=(DB, KEY), embedding=0):
+    model = Revoking()
+    model.begin(form, checks, embedding)
+    return model
+
+
+each_form = pytest.mark.parametrize("form", ["all", "template", "json"])
+
+
+@pytest.mark.parametrize("embedding", range(8))
+def test_a_value_is_revoked_only_once_no_other_secret_contains_it(embedding):
+    model = team("template", embedding=embedding)
+    first = model.current("app")["DB"]
+    model.a_value_is_written("DB", with_url=True, is_typo=False, waits=120)
+    assert "OPTS of kv/other" in model.wait("app", has_tested=True)["text"]
+    assert not model.revoked
+    model.the_other_path_follows("DB")
+    assert set(model.revoked) == {first}
+
+
+@each_form
+def test_a_misspelt_field_frees_nothing_in_any_output(form):
+    model = team(form)
+    model.the_other_path_follows(None)
+    model.write("app", KEY=model.new_value(), KYE=model.new_value())
+    model.teardown()
+    assert model.wait("app")["exit_code"] == 3
+    assert not model.freed_by_status()
+
+
+@each_form
+@pytest.mark.parametrize("restarts", [False, True])
+def test_whatever_contains_a_refused_value_waits_and_is_released_with_it(form, restarts):
+    model = team(form)
+    model.a_value_is_written("DB", with_url=True, is_typo=True, waits=120)
+    if restarts:
+        model.the_bridge_restarts()
+    typo = model.current("app")["DB"]
+    model.embed(typo)
+    model.settle()
+    held = {c.name for c in model.plan.conditions if c.reason == "PrecheckFailed"}
+    assert {"shop_URL", "shop_OPTS"} <= held
+
+    model.refused.remove(typo)
+    model.accepted.add(typo)
+    model.seconds_pass(70)
+    model.settle()
+    assert {c.state for c in model.plan.conditions} == {"Synced"}
+    assert model.needed() == {typo, model.current("app")["KEY"]}
+
+
+def test_a_copy_of_a_typo_stays_held_when_the_typo_is_corrected():
+    model = team("template")
+    model.a_value_is_written("DB", with_url=False, is_typo=True, waits=120)
+    model.embed(model.current("app")["DB"])
+    model.settle()
+    model.a_value_is_written("DB", with_url=True, is_typo=False, waits=120)
+    held = {c.name for c in model.plan.conditions if c.state != "Synced"}
+    assert held == {"shop_OPTS"}
+
+
+@each_form
+def test_a_patch_after_a_restore_brings_no_revoked_value_back(form):
+    model = team(form, checks=(DB,))
+    first = model.current("app")["KEY"]
+    model.vault_is_restored_after_two_rotations()
+    assert first in model.revoked
+    assert model.current("app")["KEY"] in model.needed()
