@@ -19,6 +19,7 @@ from bridge.check.outputs import (
     check_status_can_be_written_to_vault,
 )
 from bridge.check.swarm import check_swarm
+from bridge.check.variables import check_variables
 from bridge.check.vault import check_vault
 from bridge.errors import BridgeError
 from bridge.model.configuration.desired import Desired
@@ -68,6 +69,8 @@ def check(
                 yield from check_rights_for_credentials_without_entry(
                     vault, view, desired, settings.vault
                 )
+                with suppress(BridgeError):  # the other checks report a server that fails
+                    yield from check_variables(desired, view, vault, swarm)
             if view and memory_limit:
                 world = World(vault_view, view)
                 yield from check_memory(vault, world, desired, memory_limit, values=values)

@@ -24,7 +24,6 @@ from bridge.check.service_settings import (
     rollout_safety_advice,
 )
 from bridge.check.summary import cause_key_for_refused_content
-from bridge.check.variables import check_variables
 from bridge.decide.context import Context
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
@@ -100,9 +99,6 @@ def check_swarm(
         on_host_network = _services_on_host_network(swarm.tasks())
         names = set(map(_image_name, services.values()))
         images = optional(lambda: {name: swarm.image(name) for name in names})
-        in_variables = optional(
-            lambda: list(check_variables(services.values(), desired, view, swarm))
-        )
     except BridgeError as error:
         yield Finding(Level.ERROR, "docker", str(error), Exit.UNREACHABLE)
         return
@@ -133,7 +129,6 @@ def check_swarm(
         nodes,
         on_host_network,
     )
-    yield from in_variables or ()
     context = Context(resolved.desired, World(vault, view), Memory(), now)
     reports = report_hand_made_secrets_in_use(context.hand_made, context.instance, context.swarm)
     for report in (*reports.holds, *reports.notices):

@@ -1,46 +1,42 @@
-"""Names the services that have a secret's value in a variable which ``adopt`` has not recorded."""
+"""Names the services that have a secret's value in a place which ``adopt`` has not recorded."""
 
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
+from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.model.configuration.desired import Desired
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.swarm.variables import variable_digest
+from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.swarm.view import SwarmView
-from bridge.operate.variables import docker_secrets_to_compare, variables_by_secret
+from bridge.operate.variables import parts_of, places_in_services, read_known_values
 from bridge.servers.swarm import Swarm
-from bridge.setup.credential_variables import variables_in_spec
-from bridge.setup.database_copies import is_first_start_copy
-
-_MAX_PAIRS = 1000
-"""Each `deploy` runs this check, and each pair of a value and a Docker secret takes three calls."""
+from bridge.servers.vault import Vault
 
 
 def check_variables(
-    services: Iterable[Mapping[str, Any]], desired: Desired, view: SwarmView, swarm: Swarm
+    desired: Desired, view: SwarmView, vault: Vault, swarm: Swarm
 ) -> Iterator[Finding]:
-    """Warn of each such variable. The status reports those that are recorded."""
-    variables = [
-        variable
-        for service in services
-        for variable in variables_in_spec(service["Spec"])
-        if not is_first_start_copy(variable, service["Spec"])
-    ]
-    values = {value for variable in variables for value in variable.possible_secrets}
-    docker_secrets = docker_secrets_to_compare(desired, view)
-    if len(values) * len(docker_secrets) > _MAX_PAIRS:
-        message = (
-            "too many variables to compare with the secrets: `vault-bridge adopt --dry-run` does"
-            " that"
-        )
-        yield Finding(Level.NOTE, "docker", message)
+    """Warn of each such place. The status reports those that are recorded.
+
+    Vault's values are read only if some spec seems to have a credential. A guard shows none.
+    """
+    services = [] if GUARD_VERSION_KEY in swarm.version() else swarm.services()
+    services = [{"ID": service["ID"], "Spec": service["Spec"]} for service in services]
+    parts = [part for service in services for part in parts_of(service["Spec"])]
+    if not any(p.passwords if p.name.startswith("=") else p.possible_secrets for p in parts):
         return
-    for name, found in variables_by_secret(variables, desired, docker_secrets, swarm).items():
-        recorded = {(record.service, record.digest) for record in view.variables.get(name, ())}
-        for variable in found:
-            if (variable.service, variable_digest(variable.name, variable.value)) not in recorded:
-                message = (
-                    f"it has a value of {name} in the variable {variable.name}, which no rotation"
-                    f" replaces. Run `vault-bridge adopt {name}`, or `wait` will call it unused"
-                )
-                yield Finding(Level.WARNING, variable.service, message)
+    secrets = resolve_without_vault(desired, view).secrets
+    known = read_known_values(secrets, parts, vault, view.as_of, only_current=True)
+    recorded = {
+        (name, service, place.name)
+        for name, places in view.variables.items()
+        for place in places
+        for service in view.services_with(place)
+    }
+    found = {(v.secret, p.service, p.name): p for v, p in places_in_services(known, services)}
+    for (name, *where), place in sorted(found.items()):
+        if (name, *where) not in recorded and not place.is_for_first_start:
+            message = (
+                f"it has a value of {name} in the {place.text}, which no rotation replaces."
+                f" Run `vault-bridge adopt {name}`, or `wait` will call it unused"
+            )
+            yield Finding(Level.WARNING, place.service, message)

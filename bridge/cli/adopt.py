@@ -83,8 +83,9 @@ def adopt(
     It refuses to adopt if none of them has Vault's current version, since services would be rolled
     to that one. So adopt before the running bridge reads the new entry of the configuration.
 
-    It also names each service that has one of these values in an environment variable, even inside
-    a URL. No former value counts as unused until that variable is changed or removed.
+    It also records each other place that has one of these values, even inside a URL: a variable, a
+    command, a health check or a hand-made Docker secret. No former value counts as unused until
+    that place is gone, or you have changed it and run `adopt` again.
 
     If Vault lacks the values, run it with `--copy` first. That reads each value from a running task
     or from its `adopt_variables`, and writes it to the entry's path, byte for byte. It never

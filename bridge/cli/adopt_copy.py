@@ -38,6 +38,7 @@ from bridge.operate.copy_values import (
     CopyOutcome,
     CopyResult,
     SwarmToVaultCopier,
+    TaskFile,
     ValueInUse,
     auto_deletion_warning,
     require_kv2,
@@ -324,21 +325,21 @@ def _secret_path_below_docker_root_dir(container: str, secret_id: str) -> str:
     return f"containers/{container}/mounts/secrets/{secret_id}"
 
 
-def read_local_task_files(host: str, data_folder: str, value: ValueInUse) -> Iterator[Concealed]:
+def read_local_task_files(
+    host: str, data_folder: str, secret_id: str, files: Sequence[TaskFile]
+) -> Iterator[Concealed]:
     """Yield each local task's file with a value. One may be cut off, or be an error message.
 
     An engine keeps each running container's secrets below its data folder. That copy needs root,
     but nothing from the container's image. `docker cp` does not see a secret's file.
     """
-    for task in value.files:
-        file = Path(
-            data_folder, _secret_path_below_docker_root_dir(task.container, value.docker.id)
-        )
+    for task in files:
+        file = Path(data_folder, _secret_path_below_docker_root_dir(task.container, secret_id))
         with suppress(OSError):
             yield Concealed(file.read_bytes())
     if not host.startswith("unix://"):
         return  # that client has neither the TLS nor the ssh settings of the configuration
-    for task in value.files:
+    for task in files:
         # The engine refuses if the container is on another node.
         with suppress(SwarmError), open_engine(host, timeout=30) as engine:
             # As the file's owner: without capabilities, root may not read it.

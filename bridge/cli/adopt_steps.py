@@ -7,7 +7,7 @@ from contextlib import closing
 from typing import Any
 
 from bridge.check.service_settings import check_for_harmful_restarts
-from bridge.cli.adopt_variables import describe_variables, find_variables
+from bridge.cli.adopt_variables import describe_places, find_places
 from bridge.cli.output import say, say_nothing
 from bridge.cli.shared import Options, console, open_loop, print_json
 from bridge.config import Configuration
@@ -27,6 +27,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.requests import OperatorRequest
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
+from bridge.model.swarm.variables import Place
 from bridge.model.swarm.view import SwarmView
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.adopt import (
@@ -44,7 +45,6 @@ from bridge.report.terminal.rows import TerminalRow, print_rows
 from bridge.runtime.processes import this_account, was_started_by_launcher
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
-from bridge.setup.credential_variables import Variable
 from bridge.sidecar.launcher import Launcher
 from bridge.sidecar.stack_file import read_stack
 
@@ -69,7 +69,9 @@ def adopt_secrets(
         view = read_swarm_view(swarm, configuration.desired.instance, time.time())
         resolved = resolve_without_vault(configuration.desired, view)
         names = resolved.with_fields_for_paths(names)
-        in_variables, new_records = find_variables(configuration, view, names)
+        in_variables, new_records = find_places(
+            resolved, configuration.settings.docker, vault, view, names, patterns
+        )
         adoptable, refused = _find_adoptable(
             configuration,
             names,
@@ -133,7 +135,7 @@ def _print_result(
     options: Options,
     adoptable: Mapping[str, tuple[HandMadeComparison, ...]],
     refused: Mapping[str, str],
-    in_variables: Mapping[str, Sequence[Variable]],
+    in_variables: Mapping[str, Sequence[Place]],
     *,
     is_requested: bool,
 ) -> None:
@@ -157,9 +159,21 @@ def _print_result(
             {"name": name, "service": variable.service, "variable": variable.name}
             for name, of_secret in in_variables.items()
             for variable in of_secret
+            if variable.is_variable
+        ]
+        places = [
+            {"name": name, "service": place.service or None, "place": place.text}
+            for name, of_secret in in_variables.items()
+            for place in of_secret
         ]
         print_json(
-            {"secrets": secrets, "variables": variables, "refused": refused, "asked": is_requested}
+            {
+                "secrets": secrets,
+                "variables": variables,
+                "places": places,
+                "refused": refused,
+                "asked": is_requested,
+            }
         )
     else:
         for name, message in refused.items():
@@ -277,7 +291,7 @@ def _service_restart_message(services: Iterable[str]) -> str:
 
 def _print_comparisons(
     adoptable: Mapping[str, tuple[HandMadeComparison, ...]],
-    in_variables: Mapping[str, Sequence[Variable]],
+    in_variables: Mapping[str, Sequence[Place]],
 ) -> None:
     if not (adoptable or in_variables):
         say("There is nothing to adopt.")
@@ -288,7 +302,7 @@ def _print_comparisons(
             for e in comparisons
         )
         print_rows(rows, console())
-    for line in describe_variables(in_variables):
+    for line in describe_places(in_variables):
         say(line)
 
 

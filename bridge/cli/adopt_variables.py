@@ -1,38 +1,53 @@
-"""The step of ``adopt`` that finds the variables with a secret's value."""
+"""The step of ``adopt`` that finds the variables, and other places, with a secret's value."""
 
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing
-from typing import Any
+from dataclasses import replace
+from fnmatch import fnmatchcase
 
-from bridge.cli.adopt_copy import docker_settings_for_operator
+from bridge.cli.adopt_copy import docker_settings_for_operator, read_local_task_files
 from bridge.cli.output import say
-from bridge.config import Configuration
-from bridge.model.configuration.desired import Desired
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.settings import DockerSettings
+from bridge.model.content.payload import Concealed
+from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
-from bridge.model.swarm.variables import VariableRecord
+from bridge.model.swarm.variables import Place
 from bridge.model.swarm.view import SwarmView, group_by_key
+from bridge.operate.copy_values import task_files
 from bridge.operate.variables import (
-    docker_secrets_to_compare,
+    Json,
     first_seen_times,
-    records_after_adoption,
-    variables_by_secret,
+    place_of,
+    places_after_adoption,
+    places_in_docker_secrets,
+    places_in_services,
+    read_known_values,
 )
 from bridge.servers.swarm import Swarm
-from bridge.setup.credential_variables import Variable, variables_in_spec
-from bridge.setup.database_copies import is_first_start_copy
+from bridge.servers.vault import Vault
+from bridge.setup.credential_variables import variables_in_spec
+
+Places = dict[str, list[Place]]
 
 
-def find_variables(
-    configuration: Configuration, view: SwarmView, names: Collection[str]
-) -> tuple[dict[str, tuple[Variable, ...]], dict[str, list[VariableRecord]]]:
-    """Return the variables with a value of these secrets, or of all, and the records that change.
+def find_places(
+    desired: Desired,
+    engine: DockerSettings,
+    vault: Vault,
+    view: SwarmView,
+    names: Collection[str],
+    patterns: Collection[str],
+) -> tuple[Places, Places]:
+    """Return the places in use with a value of these secrets, or of all, and the changed records.
 
-    Both are given by the secret's name.
+    Both are given by the secret's name. A place whose value Vault has lost cannot be compared
+    again. It is dropped only if its secret is named, which is the operator's word that it changed.
     """
-    desired, engine = configuration.desired, configuration.settings.docker
     if os.environ.get("DOCKER_HOST"):
         engine = docker_settings_for_operator(engine)
+    secrets = [secret for secret in desired.secrets if not names or secret.name in names]
     with closing(Swarm(engine)) as swarm:
         if GUARD_VERSION_KEY in swarm.version():
             say(
@@ -41,48 +56,80 @@ def find_variables(
                 err=True,
             )
             return {}, {}
-        services = swarm.services()
+        services, tasks = swarm.services(), swarm.tasks()
         variables = [each for service in services for each in variables_in_spec(service["Spec"])]
-        compared = docker_secrets_to_compare(desired, view)
-        compared = [(name, docker) for name, docker in compared if not names or name in names]
-        found = variables_by_secret(variables, desired, compared, swarm)
-        since = _ages_of_listed_variables(desired, services, swarm)
+        known = read_known_values(secrets, variables, vault, view.as_of)
+        data_folder = swarm.info().get("DockerRootDir", "/")
 
-    found = {name: found[name] for name in sorted(found) if not names or name in names}
-    changed = {}
-    for name in names or (*found, *view.variables):
-        former = view.variables.get(name, ())
-        records = records_after_adoption(former, found.get(name, ()), services, view.as_of, since)
-        if records != list(former):
-            changed[name] = records
-    return _without_first_start_copies(found, services), changed
+        def read_here(docker: DockerSecret) -> Iterator[Concealed]:
+            files = list(task_files(docker, view, {}))
+            return read_local_task_files(engine.host, data_folder, docker.id, files)
 
+        matches = (
+            *places_in_services(known, services, tasks),
+            *places_in_docker_secrets(
+                known, _other_hand_made(secrets, patterns, view), swarm, read_here
+            ),
+        )
+    found = group_by_key((value.secret, place) for value, place in matches)
+    found = _with_listed_variables(found, secrets, services, tasks)
 
-def _ages_of_listed_variables(
-    desired: Desired, services: Sequence[Mapping[str, Any]], swarm: Swarm
-) -> dict[Variable, float]:
-    listed = {place for secret in desired.secrets for place in secret.adopt_variables}
-    seen = first_seen_times(services, swarm.tasks()) if listed else {}
-    return {each: at for each, at in seen.items() if (each.service, each.name) in listed}
-
-
-def _without_first_start_copies(
-    found: Mapping[str, Sequence[Variable]], services: Sequence[Mapping[str, Any]]
-) -> dict[str, tuple[Variable, ...]]:
-    specs = {service["Spec"]["Name"]: service["Spec"] for service in services}
-    return group_by_key(
-        (name, variable)
-        for name, of_secret in found.items()
-        for variable in of_secret
-        if not is_first_start_copy(variable, specs[variable.service])
+    look = Place(
+        name="", at=view.as_of, seen_until=max((s.created for s in view.services), default=0)
     )
+    in_use, changed = {}, {}
+    for name in sorted({*found, *(names or view.variables)}):
+        former = view.variables.get(name, ())
+        readable = known.readable.get(name, set())
+        if names and readable:
+            readable = {place.written for place in former}
+        places = places_after_adoption(former, found.get(name, ()), readable, look)
+        if places != list(former):
+            changed[name] = places
+        if used := [p for p in places if view.services_with(p) and not p.is_for_first_start]:
+            in_use[name] = used
+    return in_use, changed
 
 
-def describe_variables(found: Mapping[str, Sequence[Variable]]) -> Iterator[str]:
-    """Yield the lines that name each service with a secret's value in a variable."""
+def _other_hand_made(
+    secrets: Sequence[DesiredSecret], patterns: Collection[str], view: SwarmView
+) -> Iterator[DockerSecret]:
+    """Yield the hand-made Docker secrets in use, except those that these secrets adopt."""
+    own = {docker.id for secret in secrets for docker in view.hand_made_versions(secret)}
+    own.update(d.id for secret in secrets for d in view.hand_made_secrets_with_alias_name(secret))
+    for docker in view.secrets:
+        is_own = docker.id in own or any(fnmatchcase(docker.name, each) for each in patterns)
+        if not is_own and view.services_with(Place(name=docker.name)):
+            yield docker
+
+
+def _with_listed_variables(
+    found: Mapping[str, Sequence[Place]],
+    secrets: Sequence[DesiredSecret],
+    services: Sequence[Json],
+    tasks: Sequence[Json],
+) -> dict[str, tuple[Place, ...]]:
+    """Return the places with each variable in ``adopt_variables``, whatever its value is."""
+    seen = {(v.service, v.name): (v, at) for v, at in first_seen_times(services, tasks).items()}
+    specs = {service["Spec"]["Name"]: service["Spec"] for service in services}
+    places = {name: tuple(of_secret) for name, of_secret in found.items()}
+    for secret in secrets:
+        for variable, since in filter(None, map(seen.get, secret.adopt_variables)):
+            listed = place_of(variable, specs[variable.service])
+            own = places.get(secret.name, ())
+            same = [p for p in own if (p.service, p.name) == (listed.service, listed.name)]
+            dated = (replace(place, since=since) for place in same or [listed])
+            places[secret.name] = (*(place for place in own if place not in same), *dated)
+    return places
+
+
+def describe_places(found: Mapping[str, Sequence[Place]]) -> Iterator[str]:
+    """Yield the lines that name each place with a secret's value."""
     if found:
-        yield "These values count as in use until their variables are changed or removed:"
-    for name, variables in found.items():
-        services = group_by_key((each.name, each.service) for each in variables)
-        places = (f"{variable} of {', '.join(sorted(of))}" for variable, of in services.items())
-        yield f"  {name}: {'; '.join(places)}"
+        yield "These places keep a value in use until they are gone, or `adopt` has looked again:"
+    for name, places in found.items():
+        services = group_by_key(
+            (p.name if p.is_variable else f"the {p.text}", p.service) for p in places
+        )
+        texts = (" of ".join(filter(None, (part, ", ".join(of)))) for part, of in services.items())
+        yield f"  {name}: {'; '.join(texts)}"

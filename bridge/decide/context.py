@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from bridge.decide.hand_made import HandMade, find_hand_made_secrets
+from bridge.decide.hand_made import HandMade, PlaceInUse, find_hand_made_secrets
 from bridge.model.configuration.desired import Desired, Rollout
 from bridge.model.configuration.hand_made_names import secret_names_by_hand_made_name
 from bridge.model.cycle.actions import Action, Chain, MintGeneration, backoff_key_of
@@ -106,7 +106,12 @@ class Context:
 
     @cached_property
     def _hand_made_secrets_by_source(self) -> Mapping[Source, tuple[HandMade, ...]]:
-        return group_by_key((source, each) for each in self.hand_made for source in each.sources)
+        def may_be_former(each: HandMade) -> bool:
+            versions = self.swarm.versions_of(self.instance, each.secret)
+            return not (isinstance(each, PlaceInUse) and each.has_only_successor(versions))
+
+        former = filter(may_be_former, self.hand_made)
+        return group_by_key((source, each) for each in former for source in each.sources)
 
     def hand_made_secrets_of(self, source: Source) -> tuple[HandMade, ...]:
         """Return the hand-made Docker secrets that may hold a former value of a Vault path."""

@@ -9,7 +9,7 @@ The rule still applies after the entry is removed from the configuration, for as
 versions are stored and nobody runs ``forget``. The names to look for then come from those versions:
 the names of the secret's files, and any further names in the label ``hand_made``.
 
-The same holds for an environment variable in which ``adopt`` has found a value of the secret.
+The same holds for each place in which ``adopt`` has found a value of the secret.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -22,8 +22,9 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.requests import RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
-from bridge.model.swarm.variables import VariableRecord
+from bridge.model.swarm.variables import Place
 from bridge.model.swarm.view import SwarmView, hand_made_secrets_in_use
+from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import HAND_MADE
 from bridge.model.versions.names import docker_base_name_of_file, is_named_like_hand_made_version
 from bridge.model.versions.source import Source
@@ -48,8 +49,8 @@ class HandMadeSecret:
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
-class HandMadeVariable:
-    """A variable with a value of one of the bridge's secrets, which a spec or a task still has.
+class PlaceInUse:
+    """A place with a value of one of the bridge's secrets, which a service still has.
 
     Attributes:
         secret, sources: As for ``HandMadeSecret``.
@@ -57,12 +58,21 @@ class HandMadeVariable:
     """
 
     secret: str
-    variable: VariableRecord
+    place: Place
+    service: str
     sources: frozenset[Source]
     is_in_spec: bool
 
+    def has_only_successor(self, versions: Sequence[SecretVersion]) -> bool:
+        """Return whether `adopt` has found the newest value there, after a rotation."""
+        written = self.place.written
+        if not (written and versions[1:]):
+            return False
+        times = (parse_nanoseconds(version.identity.created) for version in versions)
+        return max(times) <= parse_nanoseconds(written)
 
-type HandMade = HandMadeSecret | HandMadeVariable
+
+type HandMade = HandMadeSecret | PlaceInUse
 
 
 def find_hand_made_secrets(
@@ -78,7 +88,7 @@ def find_hand_made_secrets(
     in_use = hand_made_secrets_in_use(secrets, swarm)
     for entry in secrets:
         if entry.name in swarm.variables:
-            yield from _variables_in_use(entry.name, frozenset([entry.source]), swarm)
+            yield from _places_in_use(entry.name, frozenset([entry.source]), swarm)
         under_alias = swarm.hand_made_secrets_with_alias_name(entry) if entry.aliases else ()
         if not under_alias and entry.name not in in_use:
             continue
@@ -93,7 +103,7 @@ def find_hand_made_secrets(
         if swarm.pending_request(RequestCommand.FORGET, name):
             continue
         sources = frozenset(version.identity.source for version in versions)
-        yield from _variables_in_use(name, sources, swarm)
+        yield from _places_in_use(name, sources, swarm)
         names = {n for v in versions for n in (*_base_names_of_files(v), *v.hand_made_names)}
         for docker_secret in swarm.hand_made_secrets_named(sorted(names)):
             yield HandMadeSecret(
@@ -101,24 +111,23 @@ def find_hand_made_secrets(
             )
 
 
-def _variables_in_use(
-    name: str, sources: frozenset[Source], swarm: SwarmView
-) -> Iterator[HandMadeVariable]:
-    for record in swarm.variables.get(name, ()):
-        service = swarm.service_by_name.get(record.service)
-        if service is None or _is_first_start_copy(record, service):
-            continue
-        is_in_spec = record.digest in service.variables
-        tasks = swarm.tasks_by_service.get(service.id, ())
-        if is_in_spec or any(task.unfinished and record.digest in task.variables for task in tasks):
-            yield HandMadeVariable(
-                secret=name, variable=record, sources=sources, is_in_spec=is_in_spec
-            )
+def _places_in_use(name: str, sources: frozenset[Source], swarm: SwarmView) -> Iterator[PlaceInUse]:
+    for place in swarm.variables.get(name, ()):
+        for service, is_in_spec in swarm.services_with(place).items():
+            if not _is_first_start_copy(place, swarm.service_by_name[service]):
+                yield PlaceInUse(
+                    secret=name,
+                    place=place,
+                    service=service,
+                    sources=sources,
+                    is_in_spec=is_in_spec,
+                )
 
 
-def _is_first_start_copy(record: VariableRecord, service: Service) -> bool:
+def _is_first_start_copy(record: Place, service: Service) -> bool:
     """A database that has lost its volume since `adopt` reads the variable at each start."""
-    return record.is_for_first_start and service.restart_risks.keeps_database
+    is_recorded = record.is_for_first_start and record.service == service.name
+    return is_recorded and service.restart_risks.keeps_database
 
 
 def first_start_copies(name: str, swarm: SwarmView) -> tuple[str, ...]:
@@ -128,7 +137,7 @@ def first_start_copies(name: str, swarm: SwarmView) -> tuple[str, ...]:
         for record in swarm.variables.get(name, ())
         if (service := swarm.service_by_name.get(record.service))
         and _is_first_start_copy(record, service)
-        and record.digest in service.variables
+        and record.is_among(service.variables)
     )
 
 

@@ -25,7 +25,7 @@ from bridge.model.swarm.fingerprint import (
 from bridge.model.swarm.health_check import TIMINGS
 from bridge.model.swarm.restart_risks import RESTART_RISKS, restart_risks_of
 from bridge.model.swarm.service import CRONJOB_LABEL, STACK_LABEL
-from bridge.model.swarm.variables import DIGESTS_KEY, variable_digests
+from bridge.model.swarm.variables import DIGESTS_KEY, place_digests
 from bridge.model.text.masking import mask_engine_text
 from bridge.model.versions.labels import (
     ACCESSOR,
@@ -71,7 +71,7 @@ def _visible_task_spec(spec: Json) -> Json:
     return {
         **filter_fields(spec, _REFERENCES | _allowlist_of_keys("ForceUpdate")),
         UNFORCED_TEMPLATE_HASH_KEY: release_hash_ignoring_force(spec),
-        DIGESTS_KEY: variable_digests(spec),
+        DIGESTS_KEY: place_digests(spec),
     }
 
 
@@ -138,7 +138,7 @@ def visible_service(raw: Json) -> Json:
         UNFORCED_TEMPLATE_HASH_KEY: printed.unforced,
         HASHES_BY_ENGINE_KEY: [list(pair) for pair in template_hashes_by_engine(raw["Spec"])],
         FINGERPRINT: fingerprint(raw["Spec"]),
-        DIGESTS_KEY: variable_digests(raw["Spec"].get("TaskTemplate") or {}),
+        DIGESTS_KEY: place_digests(raw["Spec"].get("TaskTemplate") or {}),
     }
     visible["Spec"].setdefault("TaskTemplate", {}).update(digests)
     risks = restart_risks_of(without_export_script(raw["Spec"]))

@@ -299,7 +299,7 @@ class SwarmToVaultCopier:
     """Copies the values of one path at a time.
 
     Attributes:
-        read_here: Yields what this machine has as a value's file.
+        read_here: Yields what this machine has as the files of a Docker secret, given its id.
         archived: The files from other nodes, by the ids of their Docker secrets.
         add_decode: Gives a value's entry ``decode: base64``. It returns the name of the edited
             file, or None if it cannot edit it.
@@ -307,7 +307,7 @@ class SwarmToVaultCopier:
 
     vault: Vault
     swarm: Swarm
-    read_here: Callable[[ValueInUse], Iterable[Concealed]]
+    read_here: Callable[[str, Sequence[TaskFile]], Iterable[Concealed]]
     archived: dict[str, Concealed]
     add_decode: Callable[[ValueInUse], str | None]
     dry_run: bool
@@ -366,7 +366,8 @@ class SwarmToVaultCopier:
 
     def _read_field(self, value: ValueInUse, guesses: Iterable[Concealed]) -> _FieldToCopy:
         field = _FieldToCopy(value)
-        data = self._first_equal_to_value_in_use(value, chain(guesses, self.read_here(value)))
+        here = self.read_here(value.docker.id, value.files)
+        data = self._first_equal_to_value_in_use(value, chain(guesses, here))
         if data is None:
             field.needs_archive = bool(value.files)
             data = self._first_equal_to_value_in_use(value, [self.archived.get(value.docker.id)])

@@ -71,7 +71,7 @@ from bridge.model.stored.requests import (
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.stored.state_size import MAX_REASON_LENGTH, shortened
 from bridge.model.stored.vault_reads import VaultReadAnswer
-from bridge.model.swarm.variables import VARIABLES, VariableRecord, write_variable_records
+from bridge.model.swarm.variables import VARIABLES, Place, write_places
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.suggestions import closest_name
 from bridge.model.text.times import exact_timestamp, parse_seconds, timestamp
@@ -257,11 +257,11 @@ class Operator:
         )
         return self._format_reply(message, *warnings)
 
-    def record_variables(self, records: Mapping[str, Collection[VariableRecord]]) -> str:
-        """Store which variables have a value of each named secret; return any warning."""
+    def record_variables(self, records: Mapping[str, Collection[Place]]) -> str:
+        """Store which places have a value of each named secret; return any warning."""
         if not records:
             return ""
-        put = {VARIABLES + name: write_variable_records(of) for name, of in records.items() if of}
+        put = {VARIABLES + name: write_places(of) for name, of in records.items() if of}
         drop = [VARIABLES + name for name, of in records.items() if not of]
         return "\n".join(
             self._write_labels_and_pause_all_if_state_lost(self._read_swarm(), put, drop)

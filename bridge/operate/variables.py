@@ -1,24 +1,206 @@
-"""Finds the environment variables that hold a value of a secret.
+"""Finds the places that have a value of a secret: parts of a spec, and hand-made Docker secrets.
 
-No value is read from Vault. The engine says whether a Docker secret equals a variable's value, or a
-password inside it. That takes a call for each pair. A value that is known in this way is then
-searched for in all variables.
+The values come from Vault, and are indexed once. So the time grows with the number of secrets plus
+that of the services.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import cache
 from typing import Any
 
-from bridge.model.configuration.desired import Desired, may_be_a_credential
+from bridge.errors import VaultRefused
+from bridge.model.configuration.desired import DesiredSecret
+from bridge.model.content.fields import comparable_values, leaves_of
 from bridge.model.content.newlines import newline_variants
-from bridge.model.content.payload import MAX_BYTES, Concealed
+from bridge.model.content.payload import MAX_BYTES, Concealed, leaves_used
+from bridge.model.content.values import is_user_or_host
 from bridge.model.stored.docker_secret import DockerSecret
-from bridge.model.swarm.variables import VariableRecord, variable_digest, variables_of
-from bridge.model.swarm.view import SwarmView, group_by_key, hand_made_secrets_in_use
-from bridge.model.text.times import parse_seconds
+from bridge.model.swarm.service import LIVE_STATES
+from bridge.model.swarm.variables import SETTINGS, Place, commands_of, variables_of
+from bridge.model.swarm.view import group_by_key
+from bridge.model.text.times import parse_nanoseconds, parse_seconds
+from bridge.model.versions.documents import KvDocument
+from bridge.model.versions.source import Identity, Source
 from bridge.servers.swarm import Swarm
-from bridge.setup.credential_variables import Variable, variables_in_spec
+from bridge.servers.vault import Vault
+from bridge.setup.command_values import forms_in
+from bridge.setup.credential_variables import (
+    Variable,
+    is_distinctive,
+    is_setting,
+    variables_in_spec,
+)
 from bridge.setup.database_copies import is_first_start_copy
+from bridge.sources.kinds import kind_of
+from bridge.sources.kv.digests import ValueDigests
+from bridge.sources.kv.value_index import ValueIndex
+
+Json = Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class KnownValue:
+    """A credential of a secret, with the time of the last write that had it; empty if none has."""
+
+    secret: str
+    text: str = field(repr=False)
+    written: str
+
+
+class KnownValues:
+    """The credentials of some secrets.
+
+    Attributes:
+        readable: By secret, the times of the writes that were read, and "" if those are all.
+    """
+
+    def __init__(self, values: Iterable[KnownValue], readable: Mapping[str, set[str]]) -> None:
+        self.values, self.readable = list(values), readable
+        self._digests = ValueDigests()
+        self._by_text = group_by_key((value.text, value) for value in self.values)
+        distinctive = (value for value in self.values if is_distinctive(value.text))
+        self._index = ValueIndex((v, self._digests.digest_of("", v.text)) for v in distinctive)
+        self._common = [text for text in self._by_text if not is_distinctive(text)]
+
+    def in_part(self, part: Variable) -> set[KnownValue]:
+        """Return the values in a text. A common word such as `postgres` needs a label there."""
+        texts = {text.rstrip("\r\n") for text in part.possible_secrets}
+        if part.name.startswith("="):
+            texts.update(text for text in self._common if forms_in([part.value], text))
+        inside = self._index.within(self._digests.digest_of(part.name, part.value))
+        equal = (value for text in texts for value in self._by_text.get(text, ()))
+        return {value for value, _ in inside}.union(equal)
+
+
+def read_known_values(
+    secrets: Iterable[DesiredSecret],
+    variables: Iterable[Variable],
+    vault: Vault,
+    now: float,
+    *,
+    only_current: bool = False,
+) -> KnownValues:
+    """Read the credentials of KV secrets, each path once. Raises ``VaultError`` in an outage.
+
+    Args:
+        variables: One in ``adopt_variables`` has its entry's value even before Vault does.
+    """
+
+    @cache
+    def writes_of(source: Source) -> tuple[dict[str, dict[str, str]], bool]:
+        return _read_writes(source, vault, now, only_current=only_current)
+
+    by_place = {(variable.service, variable.name): variable for variable in variables}
+    values: dict[tuple[str, str], str] = {}
+    readable = {}
+    for secret in secrets:
+        if secret.kind != "kv" or secret.content.lease:
+            continue
+        writes, has_all = writes_of(secret.source)
+        readable[secret.name] = {*writes, *([""] if has_all else [])}
+        for written, fields in writes.items():
+            for key in _credentials_of(secret, fields):
+                values.setdefault(key, written)
+        listed = filter(None, map(by_place.get, secret.adopt_variables))
+        for variable in listed if not writes else ():
+            values |= {(secret.name, text): "" for text in variable.possible_secrets}
+    return KnownValues((KnownValue(*key, written) for key, written in values.items()), readable)
+
+
+def _read_writes(
+    source: Source, vault: Vault, now: float, *, only_current: bool
+) -> tuple[dict[str, dict[str, str]], bool]:
+    """Return a path's writes by their time, the latest first, and whether those are all."""
+    kind, writes = kind_of(source), {}
+    identities: Sequence[Identity] = ()
+    count = 0
+    with suppress(VaultRefused):  # `adopt` and `check` report a path that is missing or denied
+        document = kind.read_metadata(vault, source, with_retries=True)
+        identities = source.versions(document, now)
+        count = document.current if isinstance(document, KvDocument) else 0
+    for identity in identities[: 1 if only_current else None]:
+        with suppress(VaultRefused):
+            writes[identity.created] = comparable_values(kind.read_version(vault, identity) or {})
+    return writes, 0 < count == len(writes)
+
+
+def _credentials_of(secret: DesiredSecret, fields: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield a secret's name with each credential. A setting such as a region is none."""
+    files = {file.field for file in secret.content.by_file.values()}
+    for name in leaves_used(secret.content, fields):
+        value = Variable("", name, fields[name])
+        is_file = name in files and not secret.field_of and not is_setting(value.value)
+        owner = f"{secret.name}_{name}" if secret.content.every_field else secret.name
+        if (is_file or value.seems_credential) and not is_user_or_host(name, value.value):
+            yield from ((owner, text) for text in value.texts if text)
+
+
+def parts_of(spec: Json) -> list[Variable]:
+    """Return the texts in a service's spec, each named like its ``Place``."""
+    template = spec["TaskTemplate"]
+    container = template.get("ContainerSpec") or {}
+    texts = {name: " ".join(words) for name, words in commands_of(container).items()}
+    # Of the rest, these take free text, such as a mount's `password=` or a log driver's token.
+    rest = {key: container.get(key) for key in ("Labels", "Mounts")}
+    rest |= {"service": spec.get("Labels"), "log": template.get("LogDriver")}
+    texts[SETTINGS] = "\n".join(f"{key}={value}" for key, value in leaves_of(rest).items() if value)
+    others = (Variable(spec["Name"], name, text) for name, text in texts.items())
+    return [*variables_in_spec(spec), *others]
+
+
+def places_in_services(
+    known: KnownValues, services: Iterable[Json], tasks: Iterable[Json] = ()
+) -> Iterator[tuple[KnownValue, Place]]:
+    """Yield each value in a spec, or in a task that has not ended.
+
+    A part that only the previous spec has counts too, since a rollback would bring it back.
+    """
+    live = (task for task in tasks if task["Status"]["State"] in LIVE_STATES)
+    tasks_by_service = group_by_key((task["ServiceID"], task) for task in live)
+    for service in services:
+        spec = service["Spec"]
+        parts = parts_of(spec)
+        names = {part.name for part in parts}
+        previous = parts_of(service["PreviousSpec"]) if "PreviousSpec" in service else ()
+        parts += (part for part in previous if part.name not in names)
+        for task in tasks_by_service.get(service["ID"], ()):
+            parts += parts_of({**spec, "TaskTemplate": task["Spec"]})
+        for part in dict.fromkeys(parts):
+            for value in known.in_part(part):
+                yield value, replace(place_of(part, spec), written=value.written)
+
+
+def place_of(part: Variable, spec: Json) -> Place:
+    """Return the record for one of a spec's ``parts_of``."""
+    place = Place(service=part.service, name=part.name)
+    if not place.is_variable:
+        return place
+    return replace(
+        place, stack=part.stack or "", is_for_first_start=is_first_start_copy(part, spec)
+    )
+
+
+def places_in_docker_secrets(
+    known: KnownValues,
+    hand_made: Iterable[DockerSecret],
+    swarm: Swarm,
+    read_here: Callable[[DockerSecret], Iterable[Concealed]],
+) -> Iterator[tuple[KnownValue, Place]]:
+    """Yield each value in a hand-made Docker secret.
+
+    Only a task on this node can show its bytes. Without one, the engine is asked about each value,
+    and can tell only whether that is all of the Docker secret.
+    """
+    for docker in hand_made if known.values else ():
+        files = (data for data in read_here(docker) if swarm.holds(docker.id, docker.name, data))
+        if data := next(files, None):
+            text = data.reveal().decode(errors="replace")
+            values = known.in_part(Variable("", "secret", text))
+        else:
+            values = {value for value in known.values if has_value(swarm, docker, value.text)}
+        yield from ((value, Place(name=docker.name, written=value.written)) for value in values)
 
 
 def has_value(swarm: Swarm, docker: DockerSecret, value: str) -> bool:
@@ -31,83 +213,28 @@ def has_value(swarm: Swarm, docker: DockerSecret, value: str) -> bool:
     )
 
 
-def docker_secrets_to_compare(desired: Desired, view: SwarmView) -> list[tuple[str, DockerSecret]]:
-    """Return the Docker secrets with a credential from KV, each after the name of its secret."""
-    hand_made = hand_made_secrets_in_use(desired.secrets, view)
-    names = {d.id: name for name in hand_made if may_be_a_credential(name) for d in hand_made[name]}
-    for version in view.versions:
-        if version.instance == desired.instance and not version.leased:
-            for file, stored in version.files.items():
-                if may_be_a_credential(file or version.secret) and view.exists(stored.id):
-                    names[stored.id] = version.secret
-    return [(name, view.secret_by_id[secret_id]) for secret_id, name in names.items()]
-
-
-def variables_by_secret(
-    variables: Sequence[Variable],
-    desired: Desired,
-    docker_secrets: Sequence[tuple[str, DockerSecret]],
-    swarm: Swarm,
-) -> dict[str, tuple[Variable, ...]]:
-    """Return the variables with a value of each secret, by its name.
-
-    A variable in ``adopt_variables`` has the entry's value even before a Docker secret does.
-    """
-    by_place = {(variable.service, variable.name): variable for variable in variables}
-    listed = [
-        (secret.name, by_place[place])
-        for secret in desired.secrets
-        for place in secret.adopt_variables
-        if place in by_place
-    ]
-    names_by_value = group_by_key((v, name) for name, each in listed for v in each.possible_secrets)
-
-    def secrets_with(value: str) -> list[str]:
-        equal = (name for name, docker in docker_secrets if has_value(swarm, docker, value))
-        return [*equal, *names_by_value.get(value, ())]
-
-    candidates = {value for variable in variables for value in variable.possible_secrets}
-    known = {value: names for value in candidates if (names := secrets_with(value))}
-    found = [
-        (name, variable)
-        for variable in variables
-        for value in sorted(variable.secrets_among(known))
-        for name in known[value]
-    ]
-    return group_by_key(dict.fromkeys((*listed, *found)))
-
-
-def records_after_adoption(
-    former: Iterable[VariableRecord],
-    found: Iterable[Variable],
-    services: Sequence[Mapping[str, Any]],
-    now: float,
-    since: Mapping[Variable, float],
-) -> list[VariableRecord]:
-    """Return a secret's records, with new ones for the variables that were found.
-
-    A former record stays, with its time, while a spec or a previous spec has its variable: the
-    Docker secret with that value may have been pruned.
+def places_after_adoption(
+    former: Iterable[Place], found: Iterable[Place], readable: Collection[str], look: Place
+) -> list[Place]:
+    """Return a secret's places once `adopt` has looked again.
 
     Args:
-        since: Since when their services have had the variables that move in.
+        readable: A former place stays unless its write is among these, since its value is unknown.
+        look: Has this look's ``at`` and ``seen_until``.
     """
-    specs = (
-        service[key] for service in services for key in ("Spec", "PreviousSpec") if key in service
-    )
-    present = {_key_of(variable) for spec in specs for variable in variables_in_spec(spec)}
-    records = {(each.service, each.name, each.digest): each for each in former}
-    records = {key: record for key, record in records.items() if key in present}
-    spec_by_name = {service["Spec"]["Name"]: service["Spec"] for service in services}
-    for variable in found:
-        key = _key_of(variable)
-        record = records.get(key, VariableRecord(*key, now))
-        records[key] = replace(
-            record,
-            since=record.since or since.get(variable, 0.0),
-            is_for_first_start=is_first_start_copy(variable, spec_by_name[variable.service]),
+    before = {(place.service, place.name): place for place in former}
+    places = {key: place for key, place in before.items() if place.written not in readable}
+    # A place with several values counts by the oldest, which comes last.
+    for place in sorted(found, key=lambda p: -parse_nanoseconds(p.written) if p.written else 0):
+        old = before.get((place.service, place.name), place)
+        is_same = old is not place and old.written in ("", place.written)
+        places[place.service, place.name] = replace(
+            place,
+            at=old.at if is_same else look.at,
+            seen_until=look.seen_until if place.stack else 0.0,
+            since=old.since or place.since,
         )
-    return sorted(records.values())
+    return sorted(places.values())
 
 
 def first_seen_times(
@@ -126,7 +253,3 @@ def first_seen_times(
         for each in variables_in_spec(service["Spec"]):
             times[each] = min(at for at, values in had if values.get(each.name) == each.value)
     return times
-
-
-def _key_of(variable: Variable) -> tuple[str, str, str]:
-    return variable.service, variable.name, variable_digest(variable.name, variable.value)

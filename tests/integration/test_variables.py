@@ -40,7 +40,7 @@ def run_printed(lab, edit):
     subprocess.run(["sh", "-c", script], env=environ, check=True)
 
 
-def test_a_password_in_a_url_is_in_use_until_that_variable_changes(lab):
+def test_a_password_in_a_url_is_in_use_until_that_variable_is_gone(lab):
     password = lab.rotate("key")
     url = f"DATABASE_URL=postgresql://shop:{password}@db/shop"
     lab.swarm.create_secret(lab.name("key_v1"), password.encode())
@@ -60,7 +60,7 @@ def test_a_password_in_a_url_is_in_use_until_that_variable_changes(lab):
 
     new = lab.rotate("key")
     eventually(lambda: lab.swarm.read(lab.name("backup"), "key") == [new])
-    set_variables(lab, "web", url, "LOG_LEVEL=debug")
+    set_variables(lab, "web", f"{url}?connect_timeout=5", "LOG_LEVEL=debug")
     lab.cli("sync", code=None)
     output = " ".join(
         wait(lab, "--until", "unused", "--assume-tested", "--timeout", "5s", code=3).split()
@@ -69,7 +69,7 @@ def test_a_password_in_a_url_is_in_use_until_that_variable_changes(lab):
     assert "DATABASE_URL" in output
     assert web in lab.cli("status", lab.name("key"), code=3)
 
-    set_variables(lab, "web", "DATABASE_URL=postgresql://db/shop", "LOG_LEVEL=debug")
+    set_variables(lab, "web", "LOG_LEVEL=debug")
     eventually(lambda: FREED in wait(lab, "--until", "unused", "--assume-tested", code=None))
     lab.swarm.roll_back(web)
     eventually(

@@ -86,3 +86,29 @@ def test_a_patch_after_a_restore_brings_no_revoked_value_back(form):
     model.vault_is_restored_after_two_rotations()
     assert first in model.revoked
     assert model.current("app")["KEY"] in model.needed()
+
+
+@pytest.mark.parametrize(
+    ("form", "part", "change", "is_freed"),
+    [
+        ("all", "Env", "timeout", False),
+        ("json", "Env", "twin", False),
+        ("template", "Env", "follows", False),
+        ("all", "Env", "follows and adopt", True),
+        ("template", "Env", "follows and adopt", True),
+        ("all", "Args", "timeout", False),
+        ("json", "Args", "removed", True),
+    ],
+)
+def test_a_recorded_place_has_the_value_until_it_is_gone_or_adopt_looks(
+    form, part, change, is_freed
+):
+    model = team(form)
+    first = model.current("app")["DB"]
+    model.the_other_path_follows(None)
+    model.a_legacy_service_is_adopted(part)
+    model.a_value_is_written("DB", with_url=True, is_typo=False, waits=120)
+    assert "legacy" in model.wait("app")["text"]
+    model.the_legacy_stack_is_deployed(change)
+    model.teardown()
+    assert (first in model.revoked) == is_freed

@@ -217,7 +217,8 @@ def _is_secret_synced_and_idle(target: SecretTarget, result: SecretResult) -> bo
     if result.holds or result.postponed or result.valid_until == NOT_REUSABLE:
         return False
     condition = result.condition
-    if condition is None or condition.hand_made or condition.first_start_copies:
+    has_places = any(notice.reason == Reason.HAND_MADE_IN_USE for notice in result.notices)
+    if condition is None or condition.hand_made or condition.first_start_copies or has_places:
         return False  # they are in services that need not have the secret
     return condition.state == State.SYNCED
 

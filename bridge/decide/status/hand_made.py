@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.decision import Decision
-from bridge.decide.hand_made import HandMade, HandMadeSecret, HandMadeVariable
+from bridge.decide.hand_made import HandMade, HandMadeSecret, PlaceInUse
 from bridge.decide.services.files import service_files_of
 from bridge.model.advice.step import SERVICE, Command, Shell, Step, Steps
 from bridge.model.advice.table import USE_ALIAS_IN_STACK_FILE
@@ -27,18 +27,11 @@ from bridge.model.swarm.stack_files import (
     condition_that_it_is_related,
     renaming_step,
 )
+from bridge.model.swarm.variables import Place
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.names import is_named_like_hand_made_version
 from bridge.model.versions.source import Source
-
-_ADVICE_FOR_VARIABLE = (
-    Step(
-        "move the variable in, and deploy the edit that `adopt --copy` prints",
-        page="how-to/from-hand-rotation.md#variables",
-    ),
-    Step("remove the variable", when="the service does not read it"),
-)
 
 
 def report_hand_made_secrets_in_use(
@@ -52,7 +45,7 @@ def report_hand_made_secrets_in_use(
     """
     left_in_use: dict[tuple[str, str], list[HandMadeSecret]] = {}
     for each in hand_made:
-        if isinstance(each, HandMadeVariable):
+        if isinstance(each, PlaceInUse):
             continue
         if each.docker_secret.id in swarm.ids_being_adopted(each.secret):
             continue
@@ -85,26 +78,38 @@ def _report_variables(hand_made: Sequence[HandMade], instance: str, swarm: Swarm
     holds: list[Hold] = []
     notices: list[Hold] = []
     in_specs = group_by_key(
-        ((each.secret, each.variable.service), each)
+        ((each.secret, each.service), each)
         for each in hand_made
-        if isinstance(each, HandMadeVariable) and each.is_in_spec
+        if isinstance(each, PlaceInUse) and each.is_in_spec
     )
     for (name, service_name), variables in in_specs.items():
-        names = " and ".join(each.variable.name for each in variables)
+        names = " and the ".join(each.place.text for each in variables)
         report = Hold(
             secret=name,
             service=service_name,
             reason=Reason.HAND_MADE_IN_USE,
-            message=f"it has the value in the variable {names}, which no rotation replaces",
-            steps=_ADVICE_FOR_VARIABLE,
+            message=f"it has the value in the {names}, which no rotation replaces",
+            steps=_advice_for_place(variables[0].place, name),
         )
         versions = swarm.versions_of(instance, name)
-        if any(_was_rotated_since(each.variable.at, versions) for each in variables):
-            message = f"it still has a former value in the variable {names}"
+        if any(_was_rotated_since(each.place.at, versions) for each in variables):
+            message = f"it may still have a former value in the {names}"
             holds.append(replace(report, message=message))
         else:
             notices.append(report)
     return Decision(holds=tuple(holds), notices=tuple(notices))
+
+
+def _advice_for_place(place: Place, secret: str) -> Steps:
+    look = Shell(("vault-bridge", "adopt", secret))
+    look_again = Step("let the bridge look again", look, when="you have changed it since")
+    if place.is_variable:
+        move = "move the variable in, and deploy the edit that `adopt --copy` prints"
+        remove = Step("remove the variable", when="the service does not read it")
+        return Step(move, page="how-to/from-hand-rotation.md#variables"), remove, look_again
+    if not place.service:
+        return (Step("let its stack file name this secret instead, or move that stack in"),)
+    return Step("let the service read the value from the secret's file instead"), look_again
 
 
 def hand_made_uses(name: str, source: Source | None, context: Context) -> tuple[HandMadeUse, ...]:
@@ -116,12 +121,12 @@ def hand_made_uses(name: str, source: Source | None, context: Context) -> tuple[
     for each in context.hand_made_secrets_of(source):
         if source.leased and each.secret != name:
             continue  # each secret of a role has credentials of its own
-        if isinstance(each, HandMadeVariable):
+        if isinstance(each, PlaceInUse):
             uses.append(
                 HandMadeUse(
                     secret=each.secret,
-                    docker_name=f"variable {each.variable.name}",
-                    services=(each.variable.service,) if each.is_in_spec else (),
+                    docker_name=each.place.text,
+                    services=(each.service,) if each.is_in_spec else (),
                     has_alias_name=False,
                 )
             )

@@ -200,7 +200,7 @@ def _uses_of_secret(
             yield service.name, None, secret.names
     for record in swarm.variables.get(secret.name, ()):
         holder = swarm.service_by_name.get(record.service)
-        if holder and record.digest in holder.variables and not record.is_for_first_start:
+        if holder and record.is_among(holder.variables) and not record.is_for_first_start:
             # `adopt` has found the value that was current then.
             known = (v for v in versions if parse_seconds(v.identity.created) <= record.at)
             yield holder.name, next(known, versions[-1]), secret.names

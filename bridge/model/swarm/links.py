@@ -26,7 +26,6 @@ from bridge.model.content.public_keys import lone_halves
 from bridge.model.stored.docker_secret import SECRET, DockerSecret
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service, Task
-from bridge.model.swarm.variables import VariableRecord
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import ALIAS_OF, PREFIX
 
@@ -184,10 +183,6 @@ class LinkIndex:
                 node = _docker_secret_node(secret, self._patterns) if secret else None
                 changed |= self._replace_node(secret_id, node)
 
-        for name in changed_keys(before.variables, swarm.variables):
-            node = _variables_node(name, swarm.variables.get(name, ()))
-            changed |= self._replace_node(node.keys[0], node)
-
         service_ids: set[str] = set()
         if swarm.services != before.services:
             service_ids.update(changed_keys(before.service_by_id, swarm.service_by_id))
@@ -198,6 +193,13 @@ class LinkIndex:
             tasks = swarm.tasks_by_service.get(service_id, ())
             node = _service_node(service_id, service, tasks) if service or tasks else None
             changed |= self._replace_node(service_id, node)
+
+        # Any change may bring a further service with a recorded place.
+        rewritten = set(changed_keys(before.variables, swarm.variables))
+        for name in rewritten.union(swarm.variables if changed else ()):
+            node = _variables_node(name, swarm)
+            if name in rewritten or node != self._nodes.get(node.keys[0]):
+                changed |= self._replace_node(node.keys[0], node)
         self._swarm = swarm
         return changed
 
@@ -370,11 +372,14 @@ def _service_node(service_id: str, service: Service | None, tasks: Collection[Ta
     return _GraphNode(tuple(keys), is_service=True, mounts=tuple(mounts), needs=tuple(needs))
 
 
-def _variables_node(name: str, records: Iterable[VariableRecord]) -> _GraphNode:
-    """Return the index entry that links a secret to the services with its value in a variable."""
-    services = dict.fromkeys(service_key(record.service) for record in records)
-    keys = (_VARIABLES, name), secret_key(name)
-    return _GraphNode(keys, is_managed=True, services=tuple(services))
+def _variables_node(name: str, swarm: SwarmView) -> _GraphNode:
+    """Return the index entry that links a secret to the places where `adopt` has found it."""
+    places = swarm.variables.get(name, ())
+    names = (service for p in places for service in (p.service, *swarm.services_with(p)) if service)
+    keys = [(_VARIABLES, name), secret_key(name)]
+    keys += (docker_name_key(place.name) for place in places if not place.service)
+    services = tuple(dict.fromkeys(map(service_key, names)))
+    return _GraphNode(tuple(dict.fromkeys(keys)), is_managed=True, services=services)
 
 
 def _docker_secret_node(secret: DockerSecret, patterns: Iterable[str]) -> _GraphNode:

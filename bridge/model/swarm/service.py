@@ -198,7 +198,7 @@ class Service:
         constraints: Its placement constraints.
         previous_as_named: ``previous`` before ``with_version_ids`` mapped it to version ids; empty
             if it was not mapped.
-        variables: The digests of its environment variables, see ``variable_digests``.
+        variables: The digests of its variables' names and its commands, see ``place_digests``.
     """
 
     id: str

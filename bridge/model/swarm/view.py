@@ -6,9 +6,10 @@ immutable, so each index is built on first use and cached.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from itertools import takewhile
 
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.hand_made_names import (
@@ -37,7 +38,7 @@ from bridge.model.swarm.health import Health, health_from
 from bridge.model.swarm.placement import Node, Unschedulable, why_unschedulable
 from bridge.model.swarm.service import Service, Task
 from bridge.model.swarm.task_history import TaskHistory
-from bridge.model.swarm.variables import VariableRecord
+from bridge.model.swarm.variables import Place
 from bridge.model.versions.labels import INSTANCE, PREFIX
 from bridge.model.versions.names import hand_made_base_names
 from bridge.model.versions.source import Identity, Source
@@ -128,7 +129,7 @@ class SwarmView:
     approvals: Mapping[str, Approval] = field(default_factory=dict)
     refusals: Mapping[str, RefusedWrite] = field(default_factory=dict)
     fields: Mapping[str, FileFieldsRequest] = field(default_factory=dict)
-    variables: Mapping[str, tuple[VariableRecord, ...]] = field(default_factory=dict)
+    variables: Mapping[str, tuple[Place, ...]] = field(default_factory=dict)
     copies: Mapping[str, str] = field(default_factory=dict, repr=False)
     audit: AuditHead | None = None
     vault_requests: RequestLog = field(default_factory=RequestLog)
@@ -311,6 +312,32 @@ class SwarmView:
     def secret_by_id(self) -> Mapping[str, DockerSecret]:
         """Docker secrets by id."""
         return {secret.id: secret for secret in self.secrets}
+
+    @cached_property
+    def _newest_first_by_stack(self) -> Mapping[str, Sequence[Service]]:
+        newest_first = sorted(self.services, key=lambda service: -service.created)
+        return group_by_key((service.stack, service) for service in newest_first)
+
+    def services_with(self, place: Place) -> dict[str, bool]:
+        """Return whether the spec has a place, for each service whose spec or tasks have it."""
+        if not place.service:
+            docker = self.secret_by_lower_name.get(place.name.lower())
+            if docker is None or docker.id in self.version_by_id or self.is_managed(docker.id):
+                return {}  # the bridge compares its own values itself
+            tasks = (task for task in self.tasks_by_secret.get(docker.id, ()) if task.unfinished)
+            of_tasks = filter(None, (self.service_by_id.get(task.service_id) for task in tasks))
+            of_specs = self.services_by_secret.get(docker.id, ())
+            return {s.name: False for s in of_tasks} | {s.name: True for s in of_specs}
+
+        of_stack = self._newest_first_by_stack.get(place.stack, ()) if place.stack else ()
+        new = takewhile(lambda service: service.created > place.seen_until, of_stack)
+        found = {}
+        for service in filter(None, (self.service_by_name.get(place.service), *new)):
+            live = (task for task in self.tasks_by_service.get(service.id, ()) if task.unfinished)
+            is_in_spec = place.is_among(service.variables)
+            if is_in_spec or any(place.is_among(task.variables) for task in live):
+                found[service.name] = is_in_spec
+        return found
 
     def is_managed(self, secret_id: str) -> bool:
         """Return whether a bridge of any instance manages a Docker secret, going by its labels."""

@@ -72,7 +72,7 @@ from bridge.model.swarm.service import (
 )
 from bridge.model.swarm.service_kinds import with_service_kinds
 from bridge.model.swarm.spec import parallelism_of
-from bridge.model.swarm.variables import VARIABLES, read_variable_records, variable_digests
+from bridge.model.swarm.variables import VARIABLES, place_digests, read_places
 from bridge.model.swarm.view import SwarmView, UnparsedObject
 from bridge.model.text.masking import mask_engine_text
 from bridge.model.text.times import NANO, parse_nanoseconds
@@ -384,7 +384,7 @@ def _view_fields_from_state_config(config: Json | None) -> dict[str, Any]:
         "approvals": read_labels_with_prefix(state, APPROVED, Approval.read),
         "refusals": read_labels_with_prefix(state, REFUSED_WRITE, RefusedWrite.read),
         "fields": read_labels_with_prefix(state, FIELDS, FileFieldsRequest.read),
-        "variables": read_labels_with_prefix(state, VARIABLES, read_variable_records),
+        "variables": read_labels_with_prefix(state, VARIABLES, read_places),
         "copies": label_copies_in_state_config(state),
         "vault_requests": RequestLog.read(state.get(VAULT_REQUESTS)),
         "reads": read_labels_with_prefix(state, READ, VaultRead.read),
@@ -573,7 +573,7 @@ def _parse_service(raw: Json) -> Service | None:
         last_write_forced=_was_last_update_forced(spec, previous),
         started_by_cronjob=labels.get(CRONJOB_LABEL, "").lower() in _TRUE,
         constraints=_parse_placement_constraints(spec["TaskTemplate"]),
-        variables=intern(variable_digests(spec["TaskTemplate"])),
+        variables=intern(place_digests(spec["TaskTemplate"])),
     )
 
 
@@ -674,6 +674,6 @@ def _parse_task(raw: Json, down: Collection[str], node_ids: Collection[str] | No
         slot=int(raw.get("Slot") or 0),
         release=intern(release_hash_ignoring_force(spec)),  # many tasks share one
         force_counter=_force_update_counter({"TaskTemplate": spec}),
-        variables=intern(variable_digests(spec)),
+        variables=intern(place_digests(spec)),
         created=_parse_epoch_seconds(raw.get("CreatedAt")),
     )

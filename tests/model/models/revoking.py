@@ -12,14 +12,17 @@ from unittest.mock import patch
 from urllib.parse import quote
 
 from bridge.apply import prechecks
+from bridge.cli import adopt_variables
 from bridge.cli.wait.follow import (
     closing_lines,
     result_as_json,
     with_untested_values_held,
     with_values_assumed_tested,
 )
+from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format, Rollout
 from bridge.model.configuration.probe import Engine, Precheck
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.versions.outcome import Version
 from bridge.report.revocation import revocation_lines
 from bridge.report.status.table import status_json
@@ -81,6 +84,14 @@ def url_with(password):
     return f"postgres://shop:{quote(password, safe='')}@db/shop"
 
 
+class EngineOfOperator:
+    """The fake engine as `adopt` opens it, without the guard."""
+
+    def __init__(self, swarm):
+        self.services, self.tasks = swarm.services, swarm.tasks
+        self.version = self.info = self.close = dict
+
+
 class Revoking(Bench):
     """The paths ``app`` and ``other``, and services that need each value in their files.
 
@@ -94,9 +105,8 @@ class Revoking(Bench):
         super().__init__()
         self.values, self.accepted, self.refused = [], set(), set()
         self.revoked, self.texts = {}, {}
-        self.ids = {}
+        self.ids, self.legacy = {}, {}
         self._numbers = itertools.count(1)
-        self._backup = None
         self._judged = None
 
     def _run(self, *args, **options):
@@ -209,6 +219,58 @@ class Revoking(Bench):
             self.swarm.edit(self.ids[service], name_aliases)
         self.seconds_pass(4)
 
+    @step(part=["Env", "Args"])
+    def a_legacy_service_is_adopted(self, part):
+        """It has the password in a variable or in its command, and `adopt` looks at it."""
+        self.settle()
+        password = self.current("app")["DB"]
+        if "legacy" in self.legacy or password not in self.accepted or not self.is_in_use(password):
+            return
+        words = [f"DATABASE_URL={url_with(password)}"] if part == "Env" else ["--pass", password]
+        self._deploy_legacy("legacy", {part: words})
+        self.adopt()
+
+    @step(change=["timeout", "twin", "follows", "follows and adopt", "removed"])
+    def the_legacy_stack_is_deployed(self, change):
+        password = self.current("app")["DB"]
+        if "legacy" not in self.legacy:
+            return
+        container = self.swarm.service(self.legacy["legacy"])["Spec"]["TaskTemplate"][
+            "ContainerSpec"
+        ]
+        variables = container["Env"]
+        if change == "timeout":
+            self._deploy_legacy("legacy", {"Env": [f"{each}?timeout=5" for each in variables]})
+        elif change == "twin" and "twin" not in self.legacy:
+            self._deploy_legacy("twin", {"Env": variables})
+            self._deploy_legacy("legacy", {"Env": []})
+        elif change == "removed":
+            self.swarm.remove_service(self.legacy.pop("legacy"))
+        elif change.startswith("follows") and variables and password in self.accepted:
+            self._deploy_legacy("legacy", {"Env": [f"DATABASE_URL={url_with(password)}"]})
+        self.settle()
+        if change.endswith("adopt"):
+            self.adopt()
+
+    def is_in_use(self, value):
+        return value in self.needed() and all(c.state == "Synced" for c in self.plan.conditions)
+
+    def _deploy_legacy(self, name, container):
+        self.tick()
+        if name not in self.legacy:
+            self.legacy[name] = self.swarm.deploy(name, 1, "pause", labels={STACK_LABEL: "old"})
+        self.swarm.edit(
+            self.legacy[name], lambda spec: spec["TaskTemplate"]["ContainerSpec"].update(container)
+        )
+
+    def adopt(self):
+        view = self.look()
+        desired = resolve_without_vault(self.desired, view)
+        with patch.object(adopt_variables, "Swarm", lambda _: EngineOfOperator(self.swarm)):
+            _, changed = adopt_variables.find_places(desired, None, self.vault, view, (), ())
+        local_operator(self).record_variables(changed)
+        self.seconds_pass(3)
+
     @step(name=["shop_URL", "shop_OPTS"], pauses=EITHER)
     def a_secret_is_paused_or_resumed(self, name, pauses):
         if pauses != (name in self.look().pauses):
@@ -273,7 +335,7 @@ class Revoking(Bench):
         ids = {reference["SecretID"] for each in templates for reference in secrets_of(each)}
         ids |= {alias["SecretID"] for name in self.ids for alias in self._aliases(name)}
         texts = [self.swarm.value(id_) for id_ in ids if id_ in self.swarm.stored_secrets()]
-        texts += [str(each["ContainerSpec"].get("Env")) for each in templates]
+        texts += [str(each["ContainerSpec"].get(k)) for each in templates for k in ("Env", "Args")]
         return self.values_in("\n".join(texts))
 
     def a_plan_is_made(self, world, plan):

@@ -8,7 +8,7 @@ from bridge.decide.commands.selection import SecretSelection
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.reasons import Reason
-from bridge.model.swarm.variables import VariableRecord, variable_digest
+from bridge.model.swarm.variables import Place
 from bridge.operate.refusal import RequestRefused
 from bridge.operate.requests import Operator
 from bridge.report.next_step import next_step
@@ -125,7 +125,7 @@ def test_a_database_that_has_the_value_in_a_variable_holds_its_clients():
 
     stack.swarm.edit(stack.ids[DATABASE], use_variable)
     stack.seconds_pass(30)
-    record = VariableRecord(DATABASE, "PASSWORD", variable_digest("PASSWORD", "p1"), stack.clock())
+    record = Place(service=DATABASE, name="PASSWORD", at=stack.clock())
     Operator(stack.swarm, stack.desired, clock=stack.clock).record_variables({"db": [record]})
     stack.rotate("p2")
     assert (stack.value_of("b"), stack.alias) == ("p1", "p1")

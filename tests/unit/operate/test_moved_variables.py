@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from bridge.cli.wait.follow import closing_lines
-from bridge.model.swarm.variables import VariableRecord, read_variable_records, variable_digest
+from bridge.model.swarm.variables import Place, read_places
 from bridge.model.text.times import timestamp
 from bridge.operate.requests import Operator
-from bridge.operate.variables import first_seen_times, records_after_adoption
+from bridge.operate.variables import first_seen_times, place_of, places_after_adoption
 from bridge.report.vault_status.verdict import WaitGoal
 from bridge.setup.credential_variables import Variable, variables_in_spec
 from tests.model.harness.status import Status
@@ -20,9 +20,8 @@ DAY = 86400.0
 def record_variables_of(stack, service_id, since=0.0):
     service = stack.swarm.service(service_id)
     found = variables_in_spec(service["Spec"])
-    records = records_after_adoption(
-        (), found, [service], stack.clock(), dict.fromkeys(found, since)
-    )
+    places = (replace(place_of(each, service["Spec"]), since=since) for each in found)
+    records = places_after_adoption((), places, (), Place(name="", at=stack.clock()))
     Operator(stack.swarm, stack.desired, clock=stack.clock).record_variables({"db": records})
     stack.seconds_pass(10)
 
@@ -114,6 +113,5 @@ def test_the_oldest_task_with_the_value_dates_it():
 
 
 def test_a_record_of_the_first_format_opens():
-    digest = variable_digest("KEY", "p1")
-    stored = f'[["web", "KEY", "{digest}", 5.0]]'
-    assert read_variable_records(stored) == (VariableRecord("web", "KEY", digest, 5.0),)
+    stored = '[["web", "KEY", "5ca2f1", 5.0]]'
+    assert read_places(stored) == (Place(service="web", name="KEY", at=5.0),)

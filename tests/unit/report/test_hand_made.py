@@ -16,7 +16,7 @@ from bridge.model.content.payload import Concealed
 from bridge.model.cycle.memory import Memory
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import AdoptionMatch
-from bridge.model.swarm.variables import VariableRecord, variable_digest
+from bridge.model.swarm.variables import Place
 from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code, sync_exit_code
 from bridge.report.status.messages import message_and_step_lines
@@ -292,7 +292,7 @@ def test_a_recorded_variable_is_in_use_until_no_task_has_it():
         )
 
     set_variables("URL=db://u:p1@db")
-    record = VariableRecord("pay", "URL", variable_digest("URL", "db://u:p1@db"), stack.clock())
+    record = Place(service="pay", name="URL", at=stack.clock())
     Operator(stack.swarm, stack.desired, clock=stack.clock).record_variables({"db": [record]})
     stack.seconds_pass(10)
     assert (stack.condition.state, stack.condition.reason) == (

@@ -3,7 +3,6 @@
 import shutil
 import subprocess
 from dataclasses import replace
-from types import SimpleNamespace
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import pytest
@@ -14,7 +13,7 @@ from bridge.cli import cli
 from bridge.decide.services.restart_harm import LOSES_DATABASE, STARTS_FIRST, STOPS_SLOWLY
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.content.payload import render
-from bridge.operate.variables import variables_by_secret
+from bridge.operate.variables import KnownValue, KnownValues
 from bridge.setup.credential_variables import Variable
 from bridge.setup.stack_edit import EXPORT_SCRIPT, ServiceToEdit, describe_edits
 
@@ -135,11 +134,9 @@ def test_a_dsn_is_not_percent_encoded(dsn):
 
 
 def services_with(password, *variables):
-    """Return the services in which `adopt` finds the value of a Docker secret."""
-    swarm = SimpleNamespace(holds=lambda _id, _name, data: data.reveal() == password.encode())
-    secrets = [("db", SimpleNamespace(id="1", name="db_v1"))]
-    found = variables_by_secret(variables, SimpleNamespace(secrets=()), secrets, swarm)
-    return {variable.service for variable in found.get("db", ())}
+    """Return the services in which `adopt` finds a secret's value."""
+    known = KnownValues([KnownValue("db", password, "")], {})
+    return {variable.service for variable in variables if known.in_part(variable)}
 
 
 @pytest.mark.parametrize(
@@ -153,7 +150,7 @@ def services_with(password, *variables):
         '{"password": "p@s,s"}',
     ],
 )
-def test_a_labelled_password_is_compared_with_docker_secrets(value):
+def test_a_labelled_password_is_found(value):
     assert services_with("p@s,s", Variable("web", "OTHER", value)) == {"web"}
 
 
