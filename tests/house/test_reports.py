@@ -40,3 +40,16 @@ def test_reports_read_no_service_or_task():
 def test_each_way_to_read_them_is_noticed():
     source = "from bridge.model.swarm.service import Task\nworld.swarm.tasks\nx.used_secret_ids"
     assert len(list(reads_of_workloads(ast.parse(source)))) == 3
+
+
+def test_no_output_judges_a_test():
+    """Only `decide/status/outcome` reads what tests a value, or which fields are tested."""
+    facts = {"prechecked", "has_passed_precheck", "verified", "tested_fields", "repeats_login"}
+    reads = [
+        f"{module.place(node)} {ast.unparse(node)}"
+        for module in modules()
+        if str(module.path).startswith(("bridge/report/", "bridge/cli/", "bridge/evidence/"))
+        for node in ast.walk(module.tree)
+        if isinstance(node, ast.Attribute) and node.attr in facts
+    ]
+    assert not reads

@@ -12,19 +12,14 @@ from psycopg.sql import SQL, Identifier, Literal
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.servers.prechecks import try_value
 from tests.support.certificates import Authority
-from tests.support.prechecks import HEADERS, Api, rotate_past_a_typo
+from tests.support.prechecks import HEADERS, Api, rotate_past_a_typo, serving_api
 from tests.support.processes import eventually
 
 
 @pytest.fixture
 def api():
-    with ThreadingHTTPServer(("127.0.0.1", 0), Api) as server:
-        server.keys, server.paths, server.release = set(), [], threading.Event()
-        server.url = f"http://127.0.0.1:{server.server_port}"
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with serving_api() as server:
         yield server
-        server.release.set()
-        server.shutdown()
 
 
 def test_a_mistyped_password_of_postgresql_starts_no_task(lab, postgres):

@@ -1,7 +1,9 @@
 """The servers that `precheck` asks in tests, and one rotation with a typo and its correction."""
 
+import threading
 from collections.abc import Callable
-from http.server import BaseHTTPRequestHandler
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 import redis
@@ -30,6 +32,17 @@ class Api(BaseHTTPRequestHandler):
 
     def log_message(self, *_):
         pass
+
+
+@contextmanager
+def serving_api():
+    with ThreadingHTTPServer(("127.0.0.1", 0), Api) as server:
+        server.keys, server.paths, server.release = set(), [], threading.Event()
+        server.url = f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        server.release.set()
+        server.shutdown()
 
 
 def set_user(cache, *rules):
