@@ -79,7 +79,7 @@ def adopt_secrets(
             swarm,
             view,
             patterns=patterns,
-            in_variables=in_variables,
+            in_variables={*in_variables, *new_records},
             discard=discard,
             config=options.config,
         )
@@ -89,7 +89,7 @@ def adopt_secrets(
         }
         restarts: tuple[str, ...] = ()
         if not options.as_json:
-            _print_comparisons(adoptable, in_variables)
+            _print_comparisons(adoptable, in_variables, new_records.keys() - in_variables)
             if adoptable:
                 requests = operator.adoption_requests(matches, reason)
                 restarts = _forecast_restarts(configuration, vault, requests, dry_run=dry_run)
@@ -292,9 +292,12 @@ def _service_restart_message(services: Iterable[str]) -> str:
 def _print_comparisons(
     adoptable: Mapping[str, tuple[HandMadeComparison, ...]],
     in_variables: Mapping[str, Sequence[Place]],
+    cleared: Collection[str],
 ) -> None:
     if not (adoptable or in_variables):
         say("There is nothing to adopt.")
+    if cleared:
+        say(f"No place outside the bridge keeps a value of {', '.join(sorted(cleared))} in use.")
     for name, comparisons in adoptable.items():
         say(name)
         rows = (

@@ -56,6 +56,7 @@ def test_a_value_is_in_use_inside_each_other_secret(lab):
         eventually(lambda name=name: f"still in {name} of" in refusal(lab))
         copies[name] = "nothing"
         lab.vault.write(lab.mount, "other", **copies)
+        wait(lab, path="other")
     eventually(lambda: "may be revoked" in wait(lab, *UNUSED, code=None))
 
 
