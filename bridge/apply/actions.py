@@ -30,7 +30,7 @@ from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_templa
 from bridge.apply.key_labels import KeyLabeller
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
-from bridge.apply.new_values import Contained, NewValues, as_recorded
+from bridge.apply.new_values import Contained, NewValues, with_contained_values
 from bridge.apply.order import PlanSchedule
 from bridge.apply.prechecks import Prechecker
 from bridge.apply.removal import SecretRemover
@@ -400,8 +400,7 @@ class Applier:
         record = FieldComparer(
             action, version.fields, comparer, self._read_version, self._digests
         ).record()
-        named = {name: values for name, values in contained.items() if name in record.dates}
-        record = replace(record, contains=as_recorded(named, action.identity))
+        record = with_contained_values(record, contained, action.identity)
         if FIELD_OF in labels:
             record = record.without_unread_fields()  # labels must not grow with their siblings
         if len(text := record.write()) <= _MAX_RECORD_LENGTH:

@@ -10,16 +10,18 @@ itself is known to nobody as a copy, and goes out.
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from functools import cached_property
 
 from bridge.apply.version_reader import ReadVersion
-from bridge.errors import VaultRefused
+from bridge.errors import VaultError
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.content.payload import leaves_used
 from bridge.model.cycle.actions import CreateSecret
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
+from bridge.model.stored.content_dates import FieldRecord
 from bridge.model.stored.refusals import ContentVerdict, RefusedValue
 from bridge.model.swarm.view import group_by_key
 from bridge.model.versions.documents import KvDocument
@@ -36,7 +38,7 @@ Contained = Mapping[str, Mapping[Identity, set[str]]]
 
 
 class NewValues:
-    """The unfinished writes in one cycle's read of the servers. Methods raise ``VaultError``."""
+    """The unfinished writes in one cycle's read of the servers."""
 
     def __init__(self, desired: Desired, world: World, digests: ValueDigests) -> None:
         self._desired = desired
@@ -44,7 +46,6 @@ class NewValues:
         self._digests = digests
         self._index = ValueIndex[tuple[Identity, str]]()
         self._indexed: set[Identity] = set()
-        self._is_complete = False
         self._waiting: set[str] = set()
 
     def contained_in(self, action: CreateSecret, read: ReadVersion) -> Contained:
@@ -52,7 +53,11 @@ class NewValues:
         own = self._digests.known(action.identity)
         if own is None or not action.earlier_content.versions:
             return {}
-        self._complete_index(read)
+        if not self._indexed:
+            for secret in self._desired.secrets:
+                self._index_unfinished_writes(secret, read)
+            for verdict in self._swarm.verdicts.values():
+                self._index_refused_write(verdict, read)
         self._add(action.identity)
         contained: dict[str, dict[Identity, set[str]]] = {}
         for name in sorted(leaves_used(action.content, own)):
@@ -129,28 +134,27 @@ class NewValues:
             if self._swarm.versions_of(self._desired.instance, secret.name)
         )
 
-    def _complete_index(self, read: ReadVersion) -> None:
-        """Index the unfinished writes. Only those are read that something holds, or may hold."""
-        if self._is_complete:
+    def _index_unfinished_writes(self, secret: DesiredSecret, read: ReadVersion) -> None:
+        """Only those are read that something holds, or may hold. The others count if known."""
+        versions = self._swarm.versions_of(self._desired.instance, secret.name)
+        current = self._current_write(secret.source) if versions else None
+        if current is None:
             return
-        for secret in self._desired.secrets:
-            versions = self._swarm.versions_of(self._desired.instance, secret.name)
-            current = self._current_write(secret.source) if versions else None
-            if current is None or secret.content.lease:
-                continue
-            newest, verdict = versions[0], self._swarm.verdicts.get(secret.name)
-            is_new = newest.identity != current and not newest.field_of
-            is_new |= newest.identity < current and bool(secret.prechecks)
-            is_held = newest.quarantined or any(v.databases for v in versions[not is_new :])
-            if is_held or (is_new and secret.prechecks):
-                self._read(current, read)
-            if is_new or is_held or (versions[1:] and not newest.is_rollout_complete):
-                self._add(current)
-            if verdict and verdict.reason == Reason.PRECHECK_FAILED:
-                refused = verdict.follows.write if verdict.follows else verdict.identity
-                self._read(refused, read)
-                self._add(refused)
-        self._is_complete = True
+        newest = versions[0]
+        # A field of `files: all` gets no version from a write that leaves it alone.
+        is_new = newest.identity != current and bool(secret.prechecks or not newest.field_of)
+        former = versions if is_new else versions[1:]
+        is_held = newest.quarantined or any(version.databases for version in former)
+        if is_held or (is_new and secret.prechecks):
+            self._read(current, read)
+        if is_held or is_new or (former and not newest.is_rollout_complete):
+            self._add(current)
+
+    def _index_refused_write(self, verdict: ContentVerdict, read: ReadVersion) -> None:
+        if verdict.reason == Reason.PRECHECK_FAILED:
+            refused = verdict.follows.write if verdict.follows else verdict.identity
+            self._read(refused, read)
+            self._add(refused)
 
     def _current_write(self, source: Source) -> Identity | None:
         document = self._vault.result_for(source)
@@ -161,7 +165,7 @@ class NewValues:
 
     def _read(self, write: Identity, read: ReadVersion) -> Digests | None:
         if self._digests.known(write) is None and not write.is_hand_made:
-            with suppress(VaultRefused):  # it is deleted, or its path has left the policy
+            with suppress(VaultError):  # another path's fault holds up no rotation (I8)
                 read(write)
         return self._digests.known(write)
 
@@ -178,12 +182,12 @@ def _counts(value: FieldDigest, text: FieldDigest, *, is_same_path: bool) -> boo
     return value.is_distinctive and not text.is_name and value.sought in text.pieces
 
 
-def as_recorded(contained: Contained, own: Identity) -> dict[str, dict[str, list[str]]]:
-    """Return the values of other fields, for ``FieldRecord.contains``."""
-    recorded: dict[str, dict[str, list[str]]] = {}
-    for name, by_write in contained.items():
-        for write, fields in by_write.items():
-            if others := sorted(fields - {name} if write == own else fields)[:_MAX_FIELDS]:
-                key = "" if write == own else write_identity(write)
-                recorded.setdefault(name, {})[key] = others
-    return recorded
+def with_contained_values(record: FieldRecord, contained: Contained, own: Identity) -> FieldRecord:
+    """Return the record of the version ``own`` with the values of other fields in it."""
+    contains: dict[str, dict[str, list[str]]] = {}
+    for name in record.dates:
+        for write, fields in contained.get(name, {}).items():
+            others = (fields - {name}).intersection((*record.dates, *record.unread))
+            if names := sorted(others if write == own else fields)[:_MAX_FIELDS]:
+                contains.setdefault(name, {})["" if write == own else write_identity(write)] = names
+    return replace(record, contains=contains)

@@ -221,8 +221,8 @@ class ValueComparison:
     def _compare(self, rotation: _Rotation, index: _Index, *, is_final: bool) -> SharedValues:
         if not self._has_others(rotation.secret):
             return SharedValues()
-        unknown = next((_name_of(v) for v in index.unknown if v.secret != rotation.secret), None)
-        lost = next((_name_of(v) for v in index.lost if v.secret != rotation.secret), None)
+        unknown = _first_of_other_secret(index.unknown, rotation.secret)
+        lost = _first_of_other_secret(index.lost, rotation.secret)
         holders: set[Holder] = set()
         uncompared = {}
         for former_id, former in rotation.formers.items():
@@ -311,6 +311,10 @@ def _date_of(field: str, version: SecretVersion) -> str:
 
 def _name_of(version: SecretVersion) -> str:
     return _name_in_vault(version.identity.version, version.identity.source)
+
+
+def _first_of_other_secret(versions: Iterable[SecretVersion], secret: str) -> str | None:
+    return next((_name_of(version) for version in versions if version.secret != secret), None)
 
 
 def _name_in_vault(number: int | None, source: Source) -> str:

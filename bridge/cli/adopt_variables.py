@@ -18,6 +18,7 @@ from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.operate.copy_values import task_files
 from bridge.operate.variables import (
     Json,
+    KnownValues,
     first_seen_times,
     place_of,
     places_after_adoption,
@@ -73,7 +74,15 @@ def find_places(
         )
     found = group_by_key((value.secret, place) for value, place in matches)
     found = _with_listed_variables(found, secrets, services, tasks)
+    return _in_use_and_changed(found, known, view, names)
 
+
+def _in_use_and_changed(
+    found: Mapping[str, Sequence[Place]],
+    known: KnownValues,
+    view: SwarmView,
+    names: Collection[str],
+) -> tuple[Places, Places]:
     look = Place(
         name="", at=view.as_of, seen_until=max((s.created for s in view.services), default=0)
     )

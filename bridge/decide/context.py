@@ -61,7 +61,7 @@ class Context:
     @cached_property
     def failed_versions(self) -> Mapping[Source, Sequence[SecretVersion]]:
         """The KV versions on which a service has failed, by their path."""
-        failed = (v for v in self.own_versions if v.quarantines and v.failed_service_ids)
+        failed = (v for v in self.own_versions if v.quarantined and v.failed_service_ids)
         return group_by_key((v.identity.source, v) for v in failed if not v.leased)
 
     @property

@@ -30,15 +30,7 @@ def revocation_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     former = [
         (condition, value) for condition in conditions for value in former_values_of(condition)
     ]
-    if needed := [
-        _full_name(c, value.version) for c, value in former if value.doubt == Doubt.IN_USE
-    ]:
-        pronoun = "them" if needed[1:] else "it"
-        yield f"Do not revoke {abbreviated_list(needed)} yet. Services may still need {pronoun}."
-    shared = {c.name: value.changes for c, value in former if value.doubt == Doubt.SHARED}
-    for name, changes in shared.items():
-        yield f"{name}: {doubt_text(Doubt.SHARED, changes)}. Do not revoke it."
-
+    yield from _lines_on_needed_values(former)
     unused = [(c, value) for c, value in former if value.doubt not in STILL_NEEDED]
     by_advice = group_by_key((revocation_advice(v, "these values"), (c, v)) for c, v in unused)
     for advice, alike in by_advice.items():
@@ -48,6 +40,17 @@ def revocation_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     for condition in {condition.name: condition for condition, _ in unused}.values():
         for guess in guesses_behind(condition):
             yield f"{condition.name}: {guess.text}. Read its log before you revoke anything."
+
+
+def _lines_on_needed_values(former: Sequence[tuple[Condition, FormerValue]]) -> Iterator[str]:
+    if needed := [
+        _full_name(c, value.version) for c, value in former if value.doubt == Doubt.IN_USE
+    ]:
+        pronoun = "them" if needed[1:] else "it"
+        yield f"Do not revoke {abbreviated_list(needed)} yet. Services may still need {pronoun}."
+    shared = {c.name: value.changes for c, value in former if value.doubt == Doubt.SHARED}
+    for name, changes in shared.items():
+        yield f"{name}: {doubt_text(Doubt.SHARED, changes)}. Do not revoke it."
 
 
 def _warnings_of_only_copies(unused: Sequence[FormerValue]) -> Iterator[str]:

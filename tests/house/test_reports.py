@@ -44,7 +44,7 @@ def test_each_way_to_read_them_is_noticed():
 
 def test_no_output_judges_a_test():
     """Only `decide/status/outcome` reads what tests a value, or which fields are tested."""
-    facts = {"prechecked", "has_passed_precheck", "verified", "tested_fields", "repeats_login"}
+    facts = {"prechecked", "has_passed_precheck", "tested_fields", "repeats_login"}
     reads = [
         f"{module.place(node)} {ast.unparse(node)}"
         for module in modules()

@@ -5,9 +5,8 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.integration.test_harmful_restarts import set_up, sql, start_postgres
-from tests.integration.test_variables import as_operator
-from tests.integration.vault_status import enable, wait
+from tests.integration.postgres_service import set_up, sql, start_postgres
+from tests.integration.vault_status import as_operator, enable, wait
 from tests.support.prechecks import HEADERS, serving_api
 from tests.support.processes import eventually
 from tests.support.swarm import SLEEP

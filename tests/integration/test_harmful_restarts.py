@@ -7,21 +7,13 @@ import pytest
 import yaml
 
 from bridge.model.text.times import parse_seconds
-from tests.support.as_a_user import create_service, mount, system_mounts, tasks_in_state, wait
+from tests.integration.postgres_service import QUICK, set_up, sql, start_postgres
+from tests.support.as_a_user import create_service, mount, tasks_in_state, wait
 from tests.support.images import docker
 from tests.support.processes import eventually
-from tests.support.requirements import postgres_programs, vault_binary
+from tests.support.requirements import vault_binary
 from tests.support.swarm import IMAGE
 
-# As the official image does, this reads the password only for an empty data directory.
-_POSTGRES = """
-mkdir -p {folder} && chown nobody {folder} && chmod go+x /var /var/lib /var/lib/postgresql
-run="/usr/bin/setpriv --reuid=nobody --regid=65534 --clear-groups"
-[ -s {folder}/PG_VERSION ] || $run {programs}/initdb -D {folder} -U admin --no-sync --no-locale \
-  --auth-local=trust --auth-host=md5 --pwfile=/run/secrets/key
-export PGDATA={folder}
-exec $run {programs}/postgres -c unix_socket_directories=/dev/shm -c fsync=off
-"""
 _VAULT = """
 cat > /server.hcl <<HCL
 storage "inmem" {}
@@ -34,41 +26,11 @@ HCL
 exec vault server -config=/server.hcl
 """
 _USUAL_FOLDER = "/var/lib/postgresql/data"
-_QUICK = ("--update-monitor=1s", "--restart-delay=1s", "--stop-grace-period=5s")
 
 
 @pytest.fixture
 def first(lab):
     return set_up(lab)
-
-
-def set_up(lab):
-    """Return the first value of the secret `key`, which the ordinary service `api` has too."""
-    lab.behind_guard()
-    auth = {"method": "token", "token_file": str(lab.token_file)}
-    status = {"mount": lab.mount, "annotate": True}
-    lab.settings(vault={"address": lab.vault_address, "auth": auth, "status": status})
-    value = lab.rotate("key")
-    lab.secret("key", {}, alias=True)
-    lab.sync()
-    lab.service("api", replicas=1, secrets=[(lab.name("key_v1"), "key")])
-    return value
-
-
-def start_postgres(lab, *options, folder="/pgdata", mounted=None, image=IMAGE, secret="key_v1"):
-    """Start PostgreSQL. In the default folder, nothing shows that it is a database."""
-    volume = f"--mount=source={lab.name('data')},target={mounted or folder}"
-    script = _POSTGRES.format(programs=postgres_programs(), folder=folder)
-    options = (*system_mounts(), volume, *_QUICK, *options)
-    create_service(lab, "db", secret, *options, image, "sh", "-c", script)
-    eventually(lambda: sql(lab, "select 'up'") == "up")
-
-
-def sql(lab, statement, password=None):
-    """Run a statement in the database's task; only a login with a password is checked."""
-    login = ("PGHOST=127.0.0.1", f"PGPASSWORD={password}") if password else ("PGHOST=/dev/shm",)
-    psql = (f"{postgres_programs()}/psql", "-U", "admin", "-d", "postgres", "-Atc", statement)
-    return "".join(lab.swarm.run(lab.name("db"), "env", *login, *psql)).strip()
 
 
 def task_ids(lab, service):
@@ -230,7 +192,7 @@ def test_three_databases_of_one_image_are_restarted_in_turn_after_approve(two_no
     members = ("one", "two", "three")
     for name in members:
         volume = f"--mount=source={lab.name(name)},target=/data/db"
-        options = (volume, "--constraint=node.hostname==w1", *_QUICK)
+        options = (volume, "--constraint=node.hostname==w1", *QUICK)
         create_service(lab, name, "key_v1", *options, IMAGE, "sleep", "9999")
         lab.swarm.wait_running(lab.name(name), 1)
     rotate_and_see_it_held(lab, "one", with_clients=True)
@@ -249,7 +211,7 @@ def test_vault_stays_unsealed_until_an_operator_approves_one_version(lab, first)
 
     binary = mount(vault_binary().resolve(), "/bin/vault")
     address = "--env=VAULT_ADDR=http://127.0.0.1:8200"
-    create_service(lab, "store", "key_v1", binary, address, *_QUICK, IMAGE, "sh", "-c", _VAULT)
+    create_service(lab, "store", "key_v1", binary, address, *QUICK, IMAGE, "sh", "-c", _VAULT)
     eventually(is_sealed)
     keys = json.loads(vault("operator", "init", "-n", "1", "-t", "1", "-format=json"))
     vault("operator", "unseal", keys["unseal_keys_hex"][0])

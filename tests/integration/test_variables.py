@@ -11,19 +11,13 @@ import pytest
 import yaml
 
 from bridge.setup.stack_edit import ServiceToEdit, describe_edits
-from tests.integration.vault_status import enable, wait
+from tests.integration.vault_status import as_operator, enable, wait
 from tests.support.images import docker, static_busybox
 from tests.support.processes import eventually
 
 pytestmark = pytest.mark.delivery
 
 FREED = "may be revoked"
-
-
-def as_operator(lab, *words, code=0):
-    environ = {"VAULT_ADDR": lab.vault_address, "VAULT_TOKEN": lab.vault.token}
-    result = lab.run(*words, code=code, DOCKER_HOST=lab.swarm.host, **environ)
-    return result.stdout, result.stderr
 
 
 def set_variables(lab, service, *variables):

@@ -60,3 +60,9 @@ def first(lab, **more):
     bridge = start(lab, lab.mount, **more)
     wait(lab, "--instance", lab.name("bridge"))
     return bridge
+
+
+def as_operator(lab, *words, code=0):
+    environ = {"VAULT_ADDR": lab.vault_address, "VAULT_TOKEN": lab.vault.token}
+    result = lab.run(*words, code=code, DOCKER_HOST=lab.swarm.host, **environ)
+    return result.stdout, result.stderr

@@ -124,16 +124,20 @@ def database_values(desired: Desired, swarm: SwarmView) -> Mapping[Source, Seque
     if not databases and not any(version.databases for version in swarm.versions):
         return {}
     secrets = (secret for secret in desired.secrets if not (secret.leased or secret.content.lease))
-    containing: dict[Source, set[Source]] = {}
-    for version in swarm.versions:
-        for source in version.fields.other_paths() if version.fields else ():
-            containing.setdefault(source, set()).add(version.identity.source)
+    containing = _paths_that_contain_values(swarm)
     return group_by_key(
         (source, value)
         for secret in secrets
         for value in _database_values_of(secret, databases, desired, swarm)
         for source in (secret.source, *containing.get(secret.source, ()))
     )
+
+
+def _paths_that_contain_values(swarm: SwarmView) -> Mapping[Source, Sequence[Source]]:
+    """Return, for each path with a value that lies in other paths, those others."""
+    recorded = ((v.fields, v.identity.source) for v in swarm.versions if v.fields)
+    pairs = ((path, source) for record, source in recorded for path in record.other_paths())
+    return group_by_key(dict.fromkeys(pairs))
 
 
 def _database_values_of(

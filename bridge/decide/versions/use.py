@@ -70,14 +70,17 @@ def _freed_by_earlier_rotation(
         return {}  # a doubt about the newest is then one about both
     marked = [version for version in older if version.unused and version.order < settled.order]
     still = _freed_by(newest, marked, swarm) if marked else {}
-    holders = (stored_shared_values(newest) or NOTHING_SHARED).holders
-    shared = {(holder.former_id, holder.former_field) for holder in holders}
+    before = freed_fields(settled, marked, swarm, now)
     return {
         id_: freed
-        for id_, freed in freed_fields(settled, marked, swarm, now).items()
-        if id_ in still
-        and all(name in still[id_].fields and (id_, name) not in shared for name in freed.fields)
+        for id_, freed in before.items()
+        if id_ in still and {*still[id_].fields} - _shared_fields(id_, newest) >= {*freed.fields}
     }
+
+
+def _shared_fields(former_id: str, newest: SecretVersion) -> set[str]:
+    holders = (stored_shared_values(newest) or NOTHING_SHARED).holders
+    return {holder.former_field for holder in holders if holder.former_id == former_id}
 
 
 def _freed_by(
@@ -99,7 +102,7 @@ def _without_shared_values(
     shared = stored_shared_values(newest)
     if shared is None:
         return freed
-    kept = {holder.former_field for holder in shared.holders if holder.former_id == former_id}
+    kept = _shared_fields(former_id, newest)
     fields = tuple(name for name in freed.fields if name not in kept)
     if former_id in shared.uncompared or (kept and not fields):
         return replace(freed, is_compared=False)

@@ -321,14 +321,7 @@ class SwarmView:
     def services_with(self, place: Place) -> dict[str, bool]:
         """Return whether the spec has a place, for each service whose spec or tasks have it."""
         if not place.service:
-            docker = self.secret_by_lower_name.get(place.name.lower())
-            if docker is None or docker.id in self.version_by_id or self.is_managed(docker.id):
-                return {}  # the bridge compares its own values itself
-            tasks = (task for task in self.tasks_by_secret.get(docker.id, ()) if task.unfinished)
-            of_tasks = filter(None, (self.service_by_id.get(task.service_id) for task in tasks))
-            of_specs = self.services_by_secret.get(docker.id, ())
-            return {s.name: False for s in of_tasks} | {s.name: True for s in of_specs}
-
+            return self._services_with_hand_made(place.name)
         of_stack = self._newest_first_by_stack.get(place.stack, ()) if place.stack else ()
         new = takewhile(lambda service: service.created > place.seen_until, of_stack)
         found = {}
@@ -338,6 +331,15 @@ class SwarmView:
             if is_in_spec or any(place.is_among(task.variables) for task in live):
                 found[service.name] = is_in_spec
         return found
+
+    def _services_with_hand_made(self, docker_name: str) -> dict[str, bool]:
+        docker = self.secret_by_lower_name.get(docker_name.lower())
+        if docker is None or docker.id in self.version_by_id or self.is_managed(docker.id):
+            return {}  # the bridge compares its own values itself
+        tasks = (task for task in self.tasks_by_secret.get(docker.id, ()) if task.unfinished)
+        of_tasks = filter(None, (self.service_by_id.get(task.service_id) for task in tasks))
+        of_specs = self.services_by_secret.get(docker.id, ())
+        return {s.name: False for s in of_tasks} | {s.name: True for s in of_specs}
 
     def is_managed(self, secret_id: str) -> bool:
         """Return whether a bridge of any instance manages a Docker secret, going by its labels."""

@@ -10,6 +10,7 @@ from bridge.model.reasons import Reason, State
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import timestamp_or_none
+from bridge.model.versions.former_value import FormerValue
 from bridge.model.versions.outcome import FieldChanges, VersionOutcome
 from bridge.report.next_step import unconfirmed_users_warning
 from bridge.report.vault_status.documents import Certificate
@@ -168,12 +169,16 @@ def _former_value_text(outcome: VersionOutcome, condition: Condition) -> str:
     if changes.unchanged:
         names = abbreviated_list(changes.replaced + changes.removed)
         unused = f"; only the former value of {names} is unused"
-    values = former_values_of(condition)
+    return unused + _reservations_text(changes, former_values_of(condition))
+
+
+def _reservations_text(changes: FieldChanges, values: Sequence[FormerValue]) -> str:
+    """Return the words that keep "unused" from reading as "revoke"; empty if it may."""
     origin = max((value.write for value in values), default=0)  # later writes may repeat it
     own = (value for value in values if value.field in changes.replaced and value.write == origin)
     doubts = [doubt_text(value.doubt, value.changes) for value in own if value.doubt][:1]
     doubts += [unread_versions_text(changes.lost)] if changes.lost else []
-    return f"{unused}, but {', and '.join(doubts)}" if doubts else unused
+    return f", but {', and '.join(doubts)}" if doubts else ""
 
 
 def _summary_without_hold(condition: Condition, name: str, used: str) -> str:

@@ -16,16 +16,10 @@ from bridge.report.status.exits import sync_exit_code
 from bridge.setup.render import current_names
 from tests.support.fakes.cluster import POISON
 from tests.support.fakes.store import secrets_of
-from tests.unit.decide.aliases.stack import NAMES, Stack
+from tests.unit.decide.aliases.stack import NAMES, Stack, make_database
 from tests.unit.decide.inputs.fields_shop import Shop
 
 DATABASE = NAMES[0]
-
-
-def make_database(spec):
-    mount = {"Type": "cluster", "Source": "db", "Target": "/var/lib/postgresql/data"}
-    spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = [mount]
-    spec["UpdateConfig"]["Order"] = "stop-first"
 
 
 def make_member(spec):

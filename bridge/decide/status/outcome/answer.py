@@ -5,7 +5,7 @@ here. So one of a thousand services can lose a task without all being decided ag
 ``precheck`` runs is also known only after the cycle's decision.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import dropwhile
 
@@ -62,14 +62,7 @@ def former_values_of(condition: Condition) -> list[FormerValue]:
     """Return a secret's former values, each with its answer: first the unused, then the needed."""
     values = list(condition.delivery.former)
     if not all(service.evidence.is_up for service in condition.services):
-        # The latest write is unfinished again. Earlier rotations keep their answers.
-        latest = max(condition.versions, default=0)
-        open_writes = {o.version for o in condition.delivery.claimed if o.version >= latest}
-        values = [
-            replace(value, doubt=Doubt.UNCONFIRMED) if value.write in open_writes else value
-            for value in values
-            if value.is_marked or value.write not in open_writes
-        ]
+        values = _with_latest_write_unconfirmed(values, condition)
     outcome = current_outcome(condition)
     if outcome and outcome.is_finished:
         return [*values, *_shared_values(outcome, condition)]
@@ -78,6 +71,19 @@ def former_values_of(condition: Condition) -> list[FormerValue]:
     if condition.leases or condition.has_lost_credential or (outcome and not outcome.fields):
         return values  # the bridge revokes these itself
     return [*values, *(FormerValue(version=n, doubt=Doubt.IN_USE) for n in _needed(condition))]
+
+
+def _with_latest_write_unconfirmed(
+    values: Iterable[FormerValue], condition: Condition
+) -> list[FormerValue]:
+    """Earlier rotations keep their answers."""
+    latest = max(condition.versions, default=0)
+    open_writes = {o.version for o in condition.delivery.claimed if o.version >= latest}
+    return [
+        replace(value, doubt=Doubt.UNCONFIRMED) if value.write in open_writes else value
+        for value in values
+        if value.is_marked or value.write not in open_writes
+    ]
 
 
 def are_all_answers_revoke(condition: Condition) -> bool | None:

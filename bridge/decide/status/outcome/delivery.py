@@ -12,7 +12,7 @@ from bridge.decide.status.outcome.answer import refusal_of_current_version
 from bridge.decide.status.outcome.complete import complete_version, evidence_of
 from bridge.decide.status.outcome.former import Retirement, retirement_before
 from bridge.decide.status.outcome.tested import ALL_FIELDS, untested_fields
-from bridge.decide.status.outcome.values import former_values
+from bridge.decide.status.outcome.values import with_former_values
 from bridge.decide.status.outcome.writes import (
     MAX_RECENT_WRITES,
     Progress,
@@ -129,8 +129,7 @@ def with_delivery(
         obstacles=tuple(waits_for),
     )
     condition = replace(condition, services=services, delivery=delivery)
-    values = former_values(condition, row.target, findings, context) if row.target else ()
-    return replace(condition, delivery=replace(delivery, former=values)) if values else condition
+    return with_former_values(condition, row.target, findings, context)
 
 
 def _delivery_facts(

@@ -32,18 +32,20 @@ from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import VersionName, display_name_of_version
 
 
-def former_values(
-    condition: Condition, target: SecretTarget, findings: SecretFindings, context: Context
-) -> tuple[FormerValue, ...]:
-    """Return a secret's former values, the oldest first, with the doubts that it has by itself."""
-    if target.secret.leased:
-        return ()  # the bridge revokes these itself
+def with_former_values(
+    condition: Condition, target: SecretTarget | None, findings: SecretFindings, context: Context
+) -> Condition:
+    """Return a condition with its former values, oldest first, as the secret alone judges them."""
+    if target is None or target.secret.leased:
+        return condition  # the bridge revokes a lease itself
     values = {(v.version, v.field): v for v in _marked_values(condition, target, findings, context)}
     for outcome in condition.delivery.claimed:
         for value in _values_of_write(outcome, condition, target):
             if (value.version, ALL_FIELDS) not in values:
                 values.setdefault((value.version, value.field), value)
-    return tuple(values.values())
+    if not values:
+        return condition
+    return replace(condition, delivery=replace(condition.delivery, former=tuple(values.values())))
 
 
 def with_answers_by_path(conditions: Sequence[Condition]) -> tuple[Condition, ...]:
@@ -134,15 +136,18 @@ def _marked_values(
     for version, fields, is_whole in _unambiguous([(v, freed[v.id]) for v in marked], versions):
         for field in fields or [ALL_FIELDS]:
             successors = _successors(version, field, versions)
-            first = successors[0] if successors else newest
             yield FormerValue(
                 version=version.name,
                 field=field,
-                write=first.since.version if first.since else first.identity.version,
+                write=_write_that_brought(next(iter(successors), newest)),
                 doubt=_doubt_by_labels(field, successors, condition, context),
                 is_marked=True,
                 is_whole=is_whole,
             )
+
+
+def _write_that_brought(version: SecretVersion) -> int:
+    return version.since.version if version.since else version.identity.version
 
 
 def _successors(

@@ -114,3 +114,9 @@ class Stack(Bench):
     @property
     def condition(self):
         return self.plan.conditions[0]
+
+
+def make_database(spec):
+    mount = {"Type": "cluster", "Source": "db", "Target": "/var/lib/postgresql/data"}
+    spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = [mount]
+    spec["UpdateConfig"]["Order"] = "stop-first"

@@ -5,7 +5,7 @@ import pytest
 from bridge.model.reasons import Reason
 from tests.model.harness.field_shop import ALL, FieldShop, entry_for
 from tests.support.fakes.application import Application
-from tests.unit.operate.test_approve_restarts import make_database
+from tests.unit.decide.aliases.stack import make_database
 
 OLD, NEW = "first-password", "second-password"
 each_form = pytest.mark.parametrize(

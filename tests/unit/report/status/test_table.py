@@ -150,8 +150,9 @@ def test_all_versions_are_listed_whose_value_may_be_retired() -> None:
     for name in "abcdefg":
         scene.kv(name, "api", current=4)
     assert lines(scene, 0)[-1] == (
-        "Unused: a_v2, a_v3, b_v2, b_v3, c_v2, c_v3, d_v2, d_v3, e_v2, e_v3"
-        " and 2 more (`status --json` lists all as `unused`)."
+        "Unused: a_v2 (replaced by version 3), a_v3 (replaced by version 4),"
+        " b_v2 (replaced by version 3), b_v3 (replaced by version 4), c_v2 (replaced by version 3)"
+        " and 9 more (`status --json` lists all as `former`)."
         f" {UNTESTED}: test it before you revoke these values."
     )
 
