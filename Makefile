@@ -10,6 +10,7 @@ endif
 PACKAGES := PYTHON=$(PYTHON) sh tests/support/packages.sh
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.python
+BYTECODE := $(VENV)/.bytecode
 # Tests mostly wait for servers, so seven processes keep two processors busy. Each takes the next test
 # when it is free, and the longest tests, which come first, go to different processes.
 PYTEST := $(BIN)/python -m pytest -n 7 --dist loadgroup
@@ -61,6 +62,15 @@ $(STAMP): requirements/dev.txt pyproject.toml
 	@touch $@
 
 setup: needs-test ## Install what `make test` needs: the virtual environment and, as root on Debian or Ubuntu, system packages
+	@$(MAKE) --silent $(BYTECODE)
+
+# Otherwise the nine processes of the first `make test` would all compile the same modules at once.
+# A module that cannot be imported is left for the tests to report.
+$(BYTECODE): $(STAMP)
+	@echo "Compiling the bridge and its tests ..."
+	@$(BIN)/python -m compileall -qq bridge || true
+	@$(BIN)/python -m pytest --collect-only --ignore tests/model --ignore tests/contract >/dev/null || true
+	@touch $@
 
 demo: ## Watch a rotation, a rollback, and a database user replaced under logins; about two minutes
 playground: ## Open a shell on the demo's servers, for the tutorial; `exit` removes them
@@ -85,7 +95,7 @@ skip-notice:
 		"Linters, types and unit tests still run. For the rest, run this as root on Linux."
 
 test: skip-notice needs-test ## Run that, the other fast tests, and each main feature once on real servers; about two minutes
-	@$(MAKE) --no-print-directory --jobs=2 lint contracts
+	@$(MAKE) --no-print-directory --jobs=2 $(BYTECODE) lint contracts
 	@$(MAKE) --no-print-directory --jobs=3 main-features everyday-tests types
 	@echo "All parts of make test have passed."
 
