@@ -42,6 +42,7 @@ _DATABASE_FOLDER = re.compile(
 _DATA_FOLDER_OPTION = re.compile(r"(?:--datadir|--dbpath|\s-D)[= ](/\S+)")
 _MOUNTS_FOR_DATA = {
     r"bitnami": r"/bitnami(/(postgresql|mysql|mariadb|mongodb|influxdb)(/data)?)?",
+    r"linuxserver/": r"/config",
     r"timescaledb-ha": r"/home/postgres/pgdata(/data)?",
     r"postgresql-\d": r"/var/lib/pgsql/data",
     # Before 18, the image declares a volume at `data`, which hides a mount above it.

@@ -171,6 +171,7 @@ def test_vault(name, container, expected):
         ("mongo", "/data", {}, True, False),
         ("mongo", "/data", {"Args": ["--dbpath", "/data/rs0"]}, True, True),
         ("bitnami/mariadb-galera", "/bitnami/mariadb", {}, True, True),
+        ("lscr.io/linuxserver/mariadb", "/config", {}, True, True),
         ("own", "/var/lib/mysql", {}, True, True),
         ("own", "/pg", {"Env": ["PGDATA=/pg"]}, True, True),
         (
