@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.decide.commands.selection import SecretSelection
+from bridge.decide.inputs.inferred import with_mirrored_tree_secrets
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.reasons import Reason
@@ -291,6 +292,12 @@ def test_of_several_files_only_those_of_the_database_are_held(rotated, is_held):
     assert shop.mounted("pay") == {"KEY": "key-3"}
     assert shop.mounted("db") == shop.mounted("api") == {"DB": "db-1"}
 
+    names = current_names(with_mirrored_tree_secrets(shop.desired, shop.look()), shop.look())
+    stored = shop.look().secret_by_lower_name
+    rendered = {shop.swarm.value(stored[v.docker_name.lower()].id) for v in names.current.values()}
+    assert {"db-1", "key-3"} <= rendered
+    assert not names.absent
+
 
 def test_the_approval_of_a_trees_secret_works_while_its_database_is_removed():
     shop = Shop()
@@ -329,3 +336,5 @@ def test_members_of_a_cluster_with_secrets_of_their_own_are_updated_in_turn():
         assert updates.count("updating") <= 1
         shop.seconds_pass(1)
     assert [shop.mounted(name) for name in members] == [{"K": "2"}] * 3
+    named = [shop.look().service_by_name[name].references[0].secret_name for name in members]
+    assert named == [f"shop_{name}_K" for name in members]
