@@ -28,6 +28,7 @@ from bridge.model.versions.labels import PRECHECKED
 from bridge.model.versions.source import Identity
 from bridge.runtime.cancellation import start_in_thread
 from bridge.servers.prechecks import PrecheckFailure, try_value
+lazy from bridge.model.content.template import fields_trimmed_by_template
 
 MAX_SECONDS = 30.0
 """Seconds after which a server that keeps the connection busy counts as not answering."""
@@ -221,11 +222,17 @@ def _repeated_refusal(
 def _values_as_delivered(version: RenderedVersion) -> dict[str, str]:
     """Return the fields, decoded and without a newline where the secret's settings say so."""
     values = fields_as_strings(version.fields)
+    if version.content.field and version.content.trailing_newline == TrailingNewline.STRIP:
+        # The entry of a user tries its password too, which another entry strips in the same way.
+        values = {name: text.rstrip("\r\n") for name, text in values.items()}
     for file, content in version.content.by_file.items():
         if content.field and (content.decode or content.trailing_newline != TrailingNewline.KEEP):
             text = version.files[file].reveal().decode(errors="replace")
             is_kept = content.trailing_newline == TrailingNewline.KEEP
             values[content.field] = text if is_kept else text.rstrip("\r\n")
+        if content.template:
+            trimmed = fields_trimmed_by_template(content.template) & values.keys()
+            values |= {name: values[name].strip() for name in trimmed}
     return values
 
 
