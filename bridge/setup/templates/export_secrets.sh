@@ -3,6 +3,14 @@ case ${1-} in '' | - | *=*)  # `env` would print all variables
   echo 'No program follows the names of the secrets: set `command`' >&2
   exit 2 ;;
 esac
+case $1 in */*) ;; *)  # a static busybox would prefer its own program of that name
+  IFS=:
+  for _dir in $PATH; do
+    [ -f "$_dir/$1" ] && [ -x "$_dir/$1" ] || continue
+    _program=$_dir/$1 && shift && set -- "$_program" "$@" && break
+  done
+  unset IFS ;;
+esac
 for _name in $0; do
   _value=$(cat "/run/secrets/$_name" && echo .)
   case $_name in
