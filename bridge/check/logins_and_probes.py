@@ -51,10 +51,11 @@ def _check_precheck(precheck: Precheck, *, is_issued: bool) -> Finding:
         return Finding(level, "", message, code, unreachable=precheck.host)
     if is_issued:  # a login would need a new credential
         return Finding(Level.OK, "", f"{precheck} accepts connections")
-    return _check_wrong_value(precheck)
+    return check_wrong_value(precheck)
 
 
-def _check_wrong_value(precheck: Precheck) -> Finding:
+def check_wrong_value(precheck: Precheck) -> Finding:
+    """Try a random value in each field: a precheck that accepts it tests nothing."""
     failure = try_value(precheck, {name: secrets.token_hex(16) for name in precheck.fields})
     # PostgreSQL says that a role does not exist only after it has let the client in.
     if failure is None or failure.message.endswith('role "..." does not exist'):

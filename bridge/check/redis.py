@@ -4,10 +4,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-_IMAGE = re.compile(
-    r"(?:^|[/_-])(?:redis|valkey|keydb|dragonfly)(?:-stack)?(?:-server|-cluster)?(?:[:@}]|$)"
-)
-_COMMAND = re.compile(r"\brequirepass\b|\b(?:redis|valkey|keydb)-server\s+[-/]")
+from bridge.setup.redis import starts_redis
+
 _VARIABLE = re.compile(r"(?:REDIS|VALKEY|KEYDB)_PASSWORD(?:_FILE)?")
 _ADDRESS_VARIABLE = re.compile(
     r"(?:POSTGRES|POSTGRESQL|MYSQL|MARIADB|MONGO|MONGODB|REDIS|VALKEY|KEYDB)_(?:HOST|URL|URI)"
@@ -37,7 +35,7 @@ def looks_like_redis(spec: Mapping[str, Any], image: Mapping[str, Any] | None) -
     of_image = (image or {}).get("Config") or {}
     variables = [*(container.get("Env") or ()), *(of_image.get("Env") or ())]
     start = [*(container.get("Command") or ()), *(container.get("Args") or ()), *variables]
-    if _IMAGE.search(container.get("Image", "")) or _COMMAND.search(" ".join(start)):
+    if starts_redis(container.get("Image", ""), start):
         return True
     names = [variable.partition("=")[0] for variable in variables]
     # Clients use the same variables, and add an address. That alone rules out no server, since a

@@ -25,6 +25,7 @@ from bridge.check.service_settings import (
 )
 from bridge.check.summary import cause_key_for_refused_content
 from bridge.decide.context import Context
+from bridge.decide.hand_made import PlaceInUse
 from bridge.decide.inputs.inferred import infer_vault_view
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.rollout.situations.jobs import advice_for_held_job
@@ -52,7 +53,8 @@ from bridge.model.swarm.placement import Node
 from bridge.model.swarm.restart_risks import writable_mounts
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.stack_files import warning_that_deploy_undoes_adoption
-from bridge.model.swarm.view import SwarmView
+from bridge.model.swarm.view import SwarmView, group_by_key
+from bridge.model.text.names import abbreviated_list
 from bridge.model.vault.view import VaultView
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.labels import PREFIX
@@ -130,12 +132,30 @@ def check_swarm(
         on_host_network,
     )
     context = Context(resolved.desired, World(vault, view), Memory(), now)
-    reports = report_hand_made_secrets_in_use(context.hand_made, context.instance, context.swarm)
+    yield from _check_hand_made_values(context)
+    yield from check_label_requests(desired, resolved.holds)
+
+
+def _check_hand_made_values(context: Context) -> Iterator[Finding]:
+    """Only warn, since pipelines run `check` before the deploy that cures it."""
+    listed = {place for secret in context.desired.secrets for place in secret.adopt_variables}
+    others, to_edit = [], set()
+    for each in context.hand_made:
+        if (
+            isinstance(each, PlaceInUse)
+            and each.is_in_spec
+            and (each.place.files or (each.service, each.place.name) in listed)
+        ):
+            to_edit.add(each.service)
+        else:
+            others.append(each)
+    if to_edit:
+        message = "to end the move of the variables, deploy the edit that `adopt --copy` prints"
+        yield Finding(Level.WARNING, abbreviated_list(sorted(to_edit)), message)
+    reports = report_hand_made_secrets_in_use(others, context.instance, context.swarm)
     for report in (*reports.holds, *reports.notices):
-        # Only a warning, since pipelines run `check` before the deploy that cures it.
         steps = format_steps(report.steps, report.secret, report.service)
         yield Finding(Level.WARNING, report.service, f"{report.message}: {steps}")
-    yield from check_label_requests(desired, resolved.holds)
 
 
 def _services_on_host_network(tasks: Iterable[Json]) -> set[str]:
@@ -267,17 +287,35 @@ def _check_services(
                 yield from check_for_unknown_service_kind(service, view, desired.rollout)
                 if service.is_rolled_as_worker:
                     yield from check_worker(view.history_of(service), raw)
-    for service in view.services:
-        if listed := services.get(service.id):
-            yield from check_for_redis_server(
-                service, listed, _image_of(listed, images), desired.secrets
-            )
+    yield from _check_redis_servers(desired, view, services, images)
     updated = (service for service in configured.values() if not service.is_job_never_updated)
     yield from check_images_are_pinned({s.name: _image_name(services[s.id]) for s in updated})
-    yield from check_for_harmful_restarts(desired, view)
+    # `adopt` has named those that a variable moves into, and the edit has their cure.
+    moved = tuple(replace(secret, adopt_variables=()) for secret in desired.secrets)
+    yield from check_for_harmful_restarts(replace(desired, secrets=moved), view)
     yield from check_for_stack_services_without_alias(desired, view)
     yield from check_aliases(desired, view)
     yield from check_jobs(desired, view)
+
+
+def _check_redis_servers(
+    desired: Desired,
+    view: SwarmView,
+    services: Mapping[str, Json],
+    images: Mapping[str, Any] | None,
+) -> Iterator[Finding]:
+    """Leave out an entry that moves in for the server alone: no client is rolled before it."""
+    own = group_by_key(
+        (secret.adopt_variables[0][0], secret.name)
+        for secret in desired.secrets
+        if len({service for service, _ in secret.adopt_variables}) == 1
+    )
+    for service in view.services:
+        if listed := services.get(service.id):
+            shared = desired.secrets
+            if service.name in own:
+                shared = tuple(each for each in shared if each.name not in own[service.name])
+            yield from check_for_redis_server(service, listed, _image_of(listed, images), shared)
 
 
 def _check_spec(

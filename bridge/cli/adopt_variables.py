@@ -5,16 +5,19 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from fnmatch import fnmatchcase
+from itertools import chain
 
 from bridge.cli.adopt_copy import docker_settings_for_operator, read_local_task_files
 from bridge.cli.output import say
-from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.desired import Desired, DesiredSecret, may_be_a_credential
 from bridge.model.configuration.settings import DockerSettings
 from bridge.model.content.payload import Concealed
 from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.swarm.command_line import command_and_check_of, files_read_by
 from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
-from bridge.model.swarm.variables import Place
+from bridge.model.swarm.variables import COMMAND, HEALTH_CHECK, Place
 from bridge.model.swarm.view import SwarmView, group_by_key
+from bridge.model.versions.source import Source
 from bridge.operate.copy_values import task_files
 from bridge.operate.variables import (
     Json,
@@ -74,6 +77,7 @@ def find_places(
         )
     found = group_by_key((value.secret, place) for value, place in matches)
     found = _with_listed_variables(found, secrets, services, tasks)
+    found = _with_files_for_commands(found, desired, services)
     return _in_use_and_changed(found, known, view, names)
 
 
@@ -130,6 +134,31 @@ def _with_listed_variables(
             dated = (replace(place, since=since) for place in same or [listed])
             places[secret.name] = (*(place for place in own if place not in same), *dated)
     return places
+
+
+def _with_files_for_commands(
+    found: Mapping[str, Sequence[Place]], desired: Desired, services: Sequence[Json]
+) -> dict[str, tuple[Place, ...]]:
+    """Give each command the files that the edit lets it read, and the age of its variables."""
+    specs = {service["Spec"]["Name"]: service["Spec"] for service in services}
+    sources = {secret.name: secret.source for secret in desired.secrets}
+    listed = group_by_key(
+        ((secret.source, service), name)
+        for secret in desired.secrets
+        if may_be_a_credential(secret.content.field or "")
+        for service, name in secret.adopt_variables
+    )
+    ages = group_by_key((sources.get(n), p.since) for n in found for p in found[n] if p.since)
+
+    def with_files(place: Place, source: Source | None) -> Place:
+        if not source or place.name not in (COMMAND, HEALTH_CHECK):
+            return place
+        # A file that it reads already, beside the value, shows nothing.
+        read = files_read_by(chain(*command_and_check_of(specs[place.service])))
+        files = tuple(name for name in listed.get((source, place.service), ()) if name not in read)
+        return replace(place, files=files, since=min(ages.get(source, [0.0]))) if files else place
+
+    return {n: tuple(with_files(place, sources.get(n)) for place in found[n]) for n in found}
 
 
 def describe_places(found: Mapping[str, Sequence[Place]]) -> Iterator[str]:

@@ -118,7 +118,11 @@ def convert(
     it is adopted. Their files keep their names, owners and modes.
 
     An environment variable gets an entry if it is named like a credential, has a password inside,
-    or has the value of a Docker secret. No value is printed.
+    or has the value of a Docker secret. Its user or id goes to the same path. A database keeps its
+    own variables. No value is printed.
+
+    The entries for a database's password get a `precheck`. Without a file, the command tries that
+    with the value in use and with a wrong one. If it fails, or with a file, it is a comment.
 
     The result is a file for `include`, or the `secrets` of a configuration. Its paths in Vault are
     proposals, so correct them.
@@ -147,6 +151,7 @@ def convert(
         leave=leave,
     )
     convert_variables(converter, compose_stack, result.entry_names, configuration)
+    result.comments = converter.prechecks.comments
     _validate_secret_entries(result.secrets)
     for note in (*result.notes, *converter.notes):
         say(str(note), err=True)

@@ -1,26 +1,38 @@
 """The step of ``config convert`` that adds entries for variables."""
 
+import os
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
+from pathlib import Path
 from typing import Any
 
 import click
 
+from bridge.check.logins_and_probes import check_wrong_value
 from bridge.config import Configuration
+from bridge.config.prechecks import Login as PrecheckSection
+from bridge.config.prechecks import prechecks_of
 from bridge.model.configuration.desired import Format
+from bridge.model.reporting.findings import Level
 from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.names import hand_made_base_names
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.operate.copy_values import hand_made_secrets_in_use
 from bridge.operate.variables import has_value
+from bridge.runtime.processes import was_started_by_launcher
+from bridge.servers.prechecks import try_value
 from bridge.servers.swarm import Swarm
+from bridge.setup.convert_prechecks import Section
 from bridge.setup.convert_variables import Kv, VariableConverter, matches_variable
 from bridge.setup.credential_variables import Variable
+from bridge.setup.logins import Login
 from bridge.setup.stack_file import Stack
+from bridge.sidecar.launcher import Launcher
 
 
 def convert_variables(
@@ -36,9 +48,12 @@ def convert_variables(
         configuration: None if the stack was read from files.
     """
     variables = list(stack.variables.values())
+    converter.specs = stack.specs
     if configuration is None:
         prefix = f"{stack.name}_"
         variables = [replace(v, service=prefix + v.service, stack=stack.name) for v in variables]
+        converter.specs = _specs_as_deployed(stack)
+    converter.services = converter.specs
     for pattern in {*converter.take, *converter.leave} - {"*"}:
         if not any(matches_variable(pattern, variable) for variable in variables):
             raise click.UsageError(
@@ -49,6 +64,17 @@ def convert_variables(
     else:
         converter.used_names = {name.lower() for name in stack.secrets}
         converter.convert(variables)
+
+
+def _specs_as_deployed(stack: Stack) -> dict[str, dict[str, Any]]:
+    specs = {}
+    for key, spec in stack.specs.items():
+        name = f"{stack.name}_{key}"
+        specs[name] = spec | {"Name": name, "Labels": {STACK_LABEL: stack.name}}
+        spec["TaskTemplate"]["ContainerSpec"]["Env"] = [
+            f"{each.name}={each.value}" for each in stack.variables.values() if each.service == key
+        ]
+    return specs
 
 
 def _convert_running(
@@ -76,7 +102,53 @@ def _convert_running(
         converter.used_names = {name.lower() for name in names}
         converter.used_paths = {s.source.vault_path for s in desired.secrets if s.kind == "kv"}
         converter.stored_at = stored_at
+        services = swarm.services()
+        converter.services = {**converter.specs, **{s["Spec"]["Name"]: s["Spec"] for s in services}}
+        networks = _networks_by_service(services, swarm.tasks())
+        converter.prechecks.why_unusable = partial(_why_precheck_is_unusable, networks)
         converter.convert([each for each in variables if (each.service, each.name) not in listed])
+
+
+def _networks_by_service(
+    services: Iterable[Mapping[str, Any]], tasks: Iterable[Mapping[str, Any]]
+) -> dict[str, set[str]]:
+    """Return the names of each service's networks. Only tasks have those."""
+    names = {
+        attachment["Network"]["ID"]: attachment["Network"]["Spec"]["Name"]
+        for task in tasks
+        for attachment in task.get("NetworksAttachments") or ()
+    }
+    return {
+        spec["Name"]: {
+            names.get(network["Target"], network["Target"])
+            for network in spec["TaskTemplate"].get("Networks") or ()
+        }
+        for spec in (service["Spec"] for service in services)
+    }
+
+
+def _why_precheck_is_unusable(
+    networks: Mapping[str, set[str]], login: Login, section: Section, fields: Mapping[str, str]
+) -> str | None:
+    """Try the value in use and a wrong one, unless the bridge lacks the server's network."""
+    own = set[str]()
+    if was_started_by_launcher():
+        own = networks.get(Launcher.of(os.environ).service, own)
+    if (theirs := networks.get(login.service)) and own.isdisjoint(theirs):
+        return (
+            f"the bridge is not on the network {' or '.join(sorted(theirs))}:"
+            " docs/how-to/database-in-the-swarm.md#2-let-the-bridge-reach-it"
+        )
+    if not login.service and "." not in login.host:
+        return f"no service is called {login.host}, so the bridge may not reach it"
+    try:
+        (precheck,) = prechecks_of([PrecheckSection.model_validate(section)], Path(), field=None)
+    except ValueError:
+        return "its address is not valid"
+    if failure := try_value(precheck, fields):
+        return f"the value in use does not pass it: {failure.message}"
+    control = check_wrong_value(precheck)
+    return None if control.level is Level.OK else control.message
 
 
 def _paths_of_new_entries(

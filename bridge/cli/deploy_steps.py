@@ -26,6 +26,7 @@ from bridge.config.load import configuration_of
 from bridge.config.yaml_file import parse_yaml_text
 from bridge.decide.preview.forecast import forecast_changes
 from bridge.errors import ConfigError, Exit, SwarmError
+from bridge.model.reasons import Reason
 from bridge.model.reporting.findings import Finding, Level
 from bridge.report.findings import print_findings
 from bridge.report.status.origin import leader_json
@@ -172,6 +173,9 @@ def _review_plan_and_findings(options: Options, deployment: Deployment, *, force
         with open_loop(configuration) as loop:
             world, planned = loop.plan()
             forecast = forecast_changes(desired, world, planned, loop.memory, time.time())
+        # The findings below say the same.
+        notices = tuple(each for each in forecast.notices if each.reason != Reason.HAND_MADE_IN_USE)
+        forecast = replace(forecast, notices=notices)
         max_in_flight = desired.rollout.max_services_in_flight(forecast.counts["roll"])
         out.print()
         print_plan(planned, forecast, out, max_in_flight=max_in_flight, verbose=options.verbose)

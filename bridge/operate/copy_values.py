@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from itertools import chain
+from itertools import chain, product
 from typing import Any
 from urllib.parse import quote
 
@@ -48,7 +48,11 @@ from bridge.servers.vault.documents import (
     mount_and_engine_type_of,
 )
 from bridge.setup.credential_variables import Variable, variables_in_spec
+from bridge.setup.password_templates import users_in
 from bridge.sources.kv.metadata import parse_kv_metadata, warning_if_deletion_is_scheduled
+
+_MAX_FIELDS_IN_VARIABLE = 2
+"""A user and a password."""
 
 
 @dataclass(frozen=True, order=True, slots=True)
@@ -109,11 +113,6 @@ class VariableInUse:
     def name(self) -> str:
         """The name of the entry."""
         return self.secret.name
-
-    @property
-    def docker_name(self) -> str:
-        """The name under which a stack file gets the entry's Docker secret."""
-        return dict(self.secret.aliases).get("", self.secret.name)
 
     @property
     def content(self) -> Content:
@@ -431,17 +430,27 @@ def _forms_of(variable: Variable) -> Iterator[Concealed]:
         yield from (data, *newline_variants(data))
 
 
+def fields_in_variables(values: Iterable[VariableInUse]) -> dict[str, str]:
+    """Return the fields of a path that its entries' variables have."""
+    texts: dict[str, str] = {}
+    for value in sorted(values, key=lambda value: value.content.template is not None):
+        _add_text_of_variable(texts, value)
+    return texts
+
+
 def _add_text_of_variable(texts: dict[str, str], value: VariableInUse) -> str | None:
     """Add any missing field that gives an entry its variable's value; else return the obstacle."""
     if value.is_rendered_from(texts):
         return None
     variable = value.variable
     inside = [text for each in variable.passwords for text in (each.value, each.written)]
-    for name in sorted((fields_used(value.content) or set()) - texts.keys()):
-        for text in (*inside, variable.value):
-            if value.is_rendered_from(texts | {name: text}):
-                texts[name] = text
-                return None
+    candidates = dict.fromkeys((*inside, *users_in(variable), variable.value))
+    missing = sorted((fields_used(value.content) or set()) - texts.keys())
+    for guess in product(candidates, repeat=min(len(missing), _MAX_FIELDS_IN_VARIABLE)):
+        added = dict(zip(missing, guess, strict=False))
+        if value.is_rendered_from(texts | added):
+            texts |= added
+            return None
     return (
         "its entry would get another value. Correct the entry, or give this variable an entry with"
         " a `path` of its own"

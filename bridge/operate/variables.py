@@ -18,7 +18,7 @@ from bridge.model.content.payload import MAX_BYTES, Concealed, leaves_used
 from bridge.model.content.values import is_user_or_host
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import LIVE_STATES
-from bridge.model.swarm.variables import SETTINGS, Place, commands_of, variables_of
+from bridge.model.swarm.variables import HEALTH_CHECK, SETTINGS, Place, commands_of, variables_of
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import KvDocument
@@ -32,7 +32,7 @@ from bridge.setup.credential_variables import (
     is_setting,
     variables_in_spec,
 )
-from bridge.setup.database_copies import is_first_start_copy
+from bridge.setup.database_copies import is_first_start_copy, without_pings
 from bridge.sources.kinds import kind_of
 from bridge.sources.kv.digests import ValueDigests
 from bridge.sources.kv.value_index import ValueIndex
@@ -142,6 +142,8 @@ def parts_of(spec: Json) -> list[Variable]:
     template = spec["TaskTemplate"]
     container = template.get("ContainerSpec") or {}
     texts = {name: " ".join(words) for name, words in commands_of(container).items()}
+    if HEALTH_CHECK in texts:
+        texts[HEALTH_CHECK] = without_pings(texts[HEALTH_CHECK])
     # Of the rest, these take free text, such as a mount's `password=` or a log driver's token.
     rest = {key: container.get(key) for key in ("Labels", "Mounts")}
     rest |= {"service": spec.get("Labels"), "log": template.get("LogDriver")}

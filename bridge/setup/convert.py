@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from dataclasses import field as made_by
 from functools import partial
+from textwrap import indent
 from typing import Any
 
 from bridge.encode.yaml import dump, inline
@@ -29,7 +30,8 @@ from bridge.model.versions.names import (
     is_valid_alias,
 )
 from bridge.setup.convert_variables import NO_STACK
-from bridge.setup.credential_variables import Variable, variables_in_spec
+from bridge.setup.credential_variables import variables_in_spec
+from bridge.setup.database_copies import secrets_for_first_start
 from bridge.setup.stack_file import Locate, Stack, StackReference, StackSecret, require_resolved
 
 _VERSION = re.compile(r"(?<=[a-zA-Z0-9])[_.-]+[vV]?\d+\Z")
@@ -49,6 +51,7 @@ class ConvertedSecrets:
         not_external, unused: Keys of the secrets that are left out.
         edits: For each key that names a version, the alias that the stack should name instead.
         entry_names: The entries' names, by those of their Docker secrets.
+        comments: By entry, the lines of a comment at its end.
     """
 
     secrets: dict[str, dict[str, Any]] = made_by(default_factory=dict)
@@ -57,11 +60,18 @@ class ConvertedSecrets:
     unused: tuple[str, ...] = ()
     edits: dict[str, str] = made_by(default_factory=dict)
     entry_names: dict[str, str] = made_by(default_factory=dict)
+    comments: dict[str, list[str]] = made_by(default_factory=dict)
 
     @property
     def text(self) -> str:
         """The section as a file to include, with comments."""
-        return _HEAD + dump({"secrets": self.secrets})
+        if not self.secrets:
+            return _HEAD + dump({"secrets": {}})
+        entries = (
+            dump({name: entry}) + "".join(f"  # {line}\n" for line in self.comments.get(name, ()))
+            for name, entry in self.secrets.items()
+        )
+        return f"{_HEAD}secrets:\n{indent(''.join(entries), '  ')}"
 
 
 def convert(
@@ -265,16 +275,17 @@ def running_stack(
             )
     for service in selected:
         _add_service(stack, service, keys)
-    stack.variables = {(v.service, v.name): v for v in _variables_of_applications(selected)}
+    _add_variables(stack, selected)
     return stack
 
 
-def _variables_of_applications(services: Sequence[Spec]) -> Iterator[Variable]:
-    """Yield the variables of all services but bridges and their proxies."""
+def _add_variables(stack: Stack, services: Sequence[Spec]) -> None:
+    """Add the specs and variables of all services but bridges and their proxies."""
     proxies = {f"{stack_of(service)}_proxy" for service in services if _is_a_bridge(service)}
     for service in services:
         if not _is_a_bridge(service) and service["Name"] not in proxies:
-            yield from variables_in_spec(service)
+            stack.specs[service["Name"]] = dict(service)
+            stack.variables |= {(v.service, v.name): v for v in variables_in_spec(service)}
 
 
 def stack_of(service: Spec) -> str | None:
@@ -311,7 +322,7 @@ def _skip_reasons_by_secret_name(
         for name in (entry.name, *entry.hand_made_base_names)
     }
     instances = {labels.get(SECRET): labels.get(INSTANCE) for labels in map(_labels, secrets)}
-    exclusions = {}
+    exclusions = _secrets_of_databases_alone(services)
     for secret in secrets:
         name = secret["Name"]
         stem = hand_made_base_names(name)[-1]
@@ -324,6 +335,16 @@ def _skip_reasons_by_secret_name(
         elif instances.get(stem) not in (None, desired.instance):
             exclusions[name] = f"the bridge `{instances[stem]}` manages {stem}"
     return exclusions
+
+
+def _secrets_of_databases_alone(services: Sequence[Spec]) -> dict[str, str]:
+    users = Counter(ref.secret_name for s in services for ref in _secret_references(s))
+    return {
+        name: f"only the database {service['Name']} has it, for its first start"
+        for service in services
+        for name in secrets_for_first_start(service)
+        if users[name] == 1
+    }
 
 
 def _entry_of(docker_name: str, desired: Desired) -> DesiredSecret | None:

@@ -9,11 +9,12 @@ from collections.abc import Mapping
 from typing import Any
 
 from bridge.model.swarm.command_line import (
-    command_of,
-    health_check_command_of,
+    command_and_check_of,
     without_export_script,
 )
 from bridge.model.swarm.restart_risks import restart_risks_of
+from bridge.model.swarm.service import Reference, mount_path_of
+from bridge.model.swarm.variables import variables_of
 from bridge.setup.command_values import forms_in
 from bridge.setup.credential_variables import Variable
 
@@ -38,22 +39,32 @@ def is_database(spec: Spec) -> bool:
     return (risks.has_database_folder or risks.has_database_image) and not is_job
 
 
-def is_named_for_first_start(name: str) -> bool:
-    """Return whether the images of databases create a user with this variable's password."""
-    return _FOR_FIRST_START.fullmatch(name) is not None
+def secrets_for_first_start(spec: Spec) -> list[str]:
+    """Return the Docker secrets that a database reads by a variable such as `*_PASSWORD_FILE`."""
+    container = spec["TaskTemplate"].get("ContainerSpec") or {}
+    files = {
+        path
+        for name, path in variables_of(container).items()
+        if name.endswith("_FILE") and _FOR_FIRST_START.fullmatch(name.removesuffix("_FILE"))
+    }
+    references = map(Reference.read, container.get("Secrets") or ())
+    names = [each.secret_name for each in references if mount_path_of(each.target) in files]
+    return names if names and is_database(spec) else []
+
+
+def without_pings(health_check: str) -> str:
+    """Return the text of a health check without the calls that pass with any password."""
+    return health_check if "grep" in health_check else _NEEDS_NO_LOGIN.sub("", health_check)
 
 
 def why_database_needs(variable: Variable, spec: Spec) -> str | None:
     """Return why a database reads a variable after its first start; None if it does not."""
-    container = spec["TaskTemplate"].get("ContainerSpec") or {}
-    if not (is_named_for_first_start(variable.name) or variable.name in _FOR_CLIENTS):
+    if not (_FOR_FIRST_START.fullmatch(variable.name) or variable.name in _FOR_CLIENTS):
         return "may read it at each start"
     if not restart_risks_of(without_export_script(spec)).keeps_database:
         return "has no volume for its data, so that each start sets this password again"
-    check = " ".join(health_check_command_of(container))
-    if "grep" not in check:
-        check = _NEEDS_NO_LOGIN.sub("", check)
-    for where, text in (("health check", check), ("command", " ".join(command_of(container)))):
+    command, check = map(" ".join, command_and_check_of(spec))
+    for where, text in (("health check", without_pings(check)), ("command", command)):
         reader = rf"\$\{{?{variable.name}\b"
         if variable.name in _FOR_CLIENTS:
             reader += rf"|\b({_FOR_CLIENTS[variable.name]})(\s|$)"

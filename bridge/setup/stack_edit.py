@@ -1,7 +1,8 @@
-"""Writes the edit of a stack file by which services get their credentials' variables from secrets.
+"""Writes the edit of a stack file by which services get their credentials from secrets.
 
 Each secret is mounted under its variable's name. A shell exports the files that the stack file
-names, so a value is never parsed, and whoever writes Vault cannot set another variable.
+names, so a value is never parsed, and whoever writes Vault cannot set another variable. A command
+or a health check that has a value reads its file too.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -12,28 +13,42 @@ from typing import Any
 from bridge import encode
 from bridge.decide.services.restart_harm import STARTS_FIRST, Harm
 from bridge.encode.yaml import escape_dollars, inline
+from bridge.model.swarm.command_line import SHELL, split_export_script, words_of_health_check
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.swarm.view import group_by_key
-from bridge.setup.credential_variables import is_distinctive
+from bridge.setup.command_values import HIDDEN, CommandValue, reading_from_files, without_passwords
 from bridge.setup.first_config import render_template
 
 Json = Mapping[str, Any]
 
 EXPORT_SCRIPT = (files("bridge.setup") / "templates/export_secrets.sh").read_text()
-_SHELL = "/bin/sh"
 _STATIC_SHELL = "/bin/busybox"
 """It is mounted as /bin/sh, through which Docker runs each `--health-cmd`."""
 
-_HIDDEN = "AS_BEFORE"
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class Commands:
+    """The keys that the edit gives a service. An empty one stays as it is.
+
+    Attributes:
+        from_image: The keys that repeat words of the image, which a new image may change.
+    """
+
+    entrypoint: list[str]
+    command: list[str]
+    health_check: list[str]
+    from_image: list[str]
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class ServiceToEdit:
-    """A service whose variables move.
+    """A service whose credentials move.
 
     Attributes:
         image: The ``Config`` of its image.
-        secrets: The name of the Docker secret for each variable.
+        secrets: The name of the Docker secret for each file.
+        variables: Those files that take the place of a variable.
+        values: The texts of the files, which its commands may have too.
         hidden: The values that must not be printed.
         harms: What the restart by this edit could do to its data.
     """
@@ -42,6 +57,8 @@ class ServiceToEdit:
     image: Json = field(repr=False)
     has_shell: bool
     secrets: Mapping[str, str]
+    variables: Sequence[str]
+    values: Collection[CommandValue] = ()
     hidden: Collection[str] = field(repr=False)
     harms: Sequence[Harm] = ()
 
@@ -55,58 +72,66 @@ class ServiceToEdit:
         """Its ContainerSpec."""
         return dict(self.spec["TaskTemplate"]["ContainerSpec"])
 
-    def _without_values(self, words: Sequence[str] | None) -> list[str]:
-        """Return a command of the spec, with a placeholder for each word that has a value."""
-        return [
-            _HIDDEN if word != EXPORT_SCRIPT and any(v in word for v in self.hidden) else word
-            for word in words or ()
-        ]
-
-    def _wrapped(self, command: Sequence[str]) -> list[str]:
-        """Return a command that first exports the secrets, also those of an earlier edit."""
-        names = list(self.secrets)
-        if EXPORT_SCRIPT in command:
-            earlier, *command = command[command.index(EXPORT_SCRIPT) + 1 :]
-            names = list(dict.fromkeys((*earlier.split(), *names)))
-        return [_SHELL, "-c", EXPORT_SCRIPT, " ".join(names), *command]
-
     @property
-    def entrypoint(self) -> list[str]:
-        """The new entrypoint, which starts the present one."""
-        present = self._without_values(self.container.get("Command"))
-        present = present or self.image.get("Entrypoint") or []
-        return self._wrapped(() if present == [""] else present)
-
-    @property
-    def command(self) -> list[str]:
-        """The image's command, if the service runs it: a new entrypoint would drop it."""
-        is_replaced = self.container.get("Command") or self.container.get("Args")
-        return [] if is_replaced else list(self.image.get("Cmd") or ())
-
-    @property
-    def health_check(self) -> list[str]:
-        """The command of the new health check, which does not pass the entrypoint; may be empty."""
-        test = self._without_values((self.container.get("Healthcheck") or {}).get("Test"))
-        match test or (self.image.get("Healthcheck") or {}).get("Test"):
-            case ["CMD", *command]:
-                return self._wrapped(command)
-            case ["CMD-SHELL", *command]:
-                return self._wrapped([*(self.image.get("Shell") or (_SHELL, "-c")), *command])
-            case _:
-                return []
-
-
-def services_with_value_in_command(specs: Iterable[Json], values: Iterable[str]) -> list[str]:
-    """Return the services that have one of these values in their command or health check."""
-    values = [value for value in values if is_distinctive(value)]
-    names = []
-    for spec in specs:
-        container = spec["TaskTemplate"].get("ContainerSpec") or {}
+    def commands(self) -> Commands:
+        """Its new entrypoint, command and health check."""
+        container = self.container
+        entrypoint, command = self._entrypoint_and_command()
         test = (container.get("Healthcheck") or {}).get("Test")
-        parts = (container.get("Command"), container.get("Args"), test)
-        if any(value in word for part in parts for word in part or () for value in values):
-            names.append(spec["Name"])
-    return sorted(names)
+        health_check = self._health_check(test or (self.image.get("Healthcheck") or {}).get("Test"))
+        is_own_start = container.get("Command") or not self.image.get("Entrypoint")
+        is_repeated = {
+            "entrypoint": entrypoint and not is_own_start,
+            "command": command and not (container.get("Command") or container.get("Args")),
+            "healthcheck": health_check and not test,
+        }
+        return Commands(
+            entrypoint=entrypoint,
+            command=command,
+            health_check=health_check,
+            from_image=[key for key, is_of_image in is_repeated.items() if is_of_image],
+        )
+
+    def _present_entrypoint_and_command(self) -> tuple[list[str], list[str]]:
+        """Docker takes the image's command only together with the image's entrypoint."""
+        own, arguments = self.container.get("Command") or [], self.container.get("Args") or []
+        entrypoint = own or self.image.get("Entrypoint") or []
+        command = arguments if own or arguments else self.image.get("Cmd") or []
+        return [] if entrypoint == [""] else entrypoint, command
+
+    def _entrypoint_and_command(self) -> tuple[list[str], list[str]]:
+        entrypoint, command = self._present_entrypoint_and_command()
+        exported, start = split_export_script(entrypoint)
+        words = [*start, *command]
+        edited = self._edited(words)
+        if not self.variables and edited == words:
+            return [], []
+        # A shell that starts the whole command line has its script as the command.
+        is_wrapped = len(edited) != len(words) or edited[:2] != words[:2]
+        cut = 2 if is_wrapped and edited[:2] == [SHELL, "-c"] else len(start)
+        has_new_command = edited[cut:] != (self.container.get("Args") or [])
+        printed = without_passwords(edited, self.hidden)
+        entrypoint = self._wrapped(exported, printed[:cut])
+        if not self.variables and edited[:cut] == start:
+            entrypoint = []
+        return entrypoint, printed[cut:] if has_new_command else []
+
+    def _health_check(self, test: Sequence[str] | None) -> list[str]:
+        """A health check does not pass the entrypoint, so it needs the script too."""
+        exported, words = split_export_script(words_of_health_check(test))
+        edited = self._edited(words)
+        if not words or (not self.variables and edited == words):
+            return []
+        return self._wrapped(exported, without_passwords(edited, self.hidden))
+
+    def _edited(self, words: list[str]) -> list[str]:
+        """`adopt` names a value that stays in a command, and it then counts as in use."""
+        return reading_from_files(words, self.values) or words
+
+    def _wrapped(self, exported: Sequence[str], command: Sequence[str]) -> list[str]:
+        """Return a command that first exports the secrets, also those of an earlier edit."""
+        names = dict.fromkeys((*exported, *self.variables))
+        return [SHELL, "-c", EXPORT_SCRIPT, " ".join(names), *command] if names else list(command)
 
 
 def describe_edits(services: Iterable[ServiceToEdit]) -> Iterator[str]:
@@ -132,13 +157,25 @@ def _stack_file_edit(stack: str, services: Sequence[ServiceToEdit]) -> str:
         services=services,
         secrets=sorted({secret for each in services for secret in each.secrets.values()}),
         script=escape_dollars(EXPORT_SCRIPT),
-        hidden=_HIDDEN,
-        shell_mount=f"{_STATIC_SHELL}:{_SHELL}:ro",
+        shell_mount=f"{_STATIC_SHELL}:{SHELL}:ro",
         inline=inline,
         listed=listed,
-        comments_on=_comments_on_harms,
+        comments_on_commands=_comments_on_commands,
+        comments_on_harms=_comments_on_harms,
         starts_first=STARTS_FIRST,
     ).rstrip()
+
+
+def _comments_on_commands(service: ServiceToEdit) -> Iterator[str]:
+    commands = service.commands
+    if service.variables:
+        name = service.variables[0]
+        yield f"# `docker exec` then lacks these variables: write $(cat /run/secrets/{name}) there."
+    if commands.from_image:
+        keys = ", ".join(f"`{key}`" for key in commands.from_image)
+        yield f"# Copied from the image, so change it here when a new image does: {keys}"
+    if HIDDEN in " ".join((*commands.entrypoint, *commands.command, *commands.health_check)):
+        yield f"# For {HIDDEN}, put what the service has there now. It may be a credential."
 
 
 def _comments_on_harms(harms: Sequence[Harm]) -> Iterator[str]:
@@ -150,13 +187,16 @@ def _comments_on_harms(harms: Sequence[Harm]) -> Iterator[str]:
 
 
 def _update_command(service: ServiceToEdit) -> str:
-    options = {"--entrypoint": service.entrypoint, "--args": service.command}
-    options["--health-cmd"] = service.health_check
+    commands = service.commands
+    options = {"--entrypoint": commands.entrypoint, "--args": commands.command}
+    options["--health-cmd"] = commands.health_check
     words = ["docker", "service", "update"]
-    for variable, secret in service.secrets.items():
-        words += ("--env-rm", variable, "--secret-add", f"source={secret},target={variable}")
+    for variable in service.variables:
+        words += ("--env-rm", variable)
+    for file, secret in service.secrets.items():
+        words += ("--secret-add", f"source={secret},target={file}")
     if not service.has_shell:
-        words += ("--mount-add", f"type=bind,source={_STATIC_SHELL},target={_SHELL},readonly")
+        words += ("--mount-add", f"type=bind,source={_STATIC_SHELL},target={SHELL},readonly")
     if STARTS_FIRST in service.harms:
         words += ("--update-order", "stop-first", "--rollback-order", "stop-first")
     words += (f"--constraint-add={harm.constraint}" for harm in service.harms if harm.constraint)
@@ -164,9 +204,9 @@ def _update_command(service: ServiceToEdit) -> str:
         if command:
             words += (option, encode.shell(*command))
     name = service.spec["Name"]
-    note = f", with its present word for {_HIDDEN}" if _HIDDEN in " ".join(words) else ""
     comments = (
         *_comments_on_harms(service.harms),
-        f"# {name} has no stack file, so run this{note}:",
+        *_comments_on_commands(service),
+        f"# {name} has no stack file, so run this:",
     )
     return "\n".join((*comments, encode.shell(*words, name)))

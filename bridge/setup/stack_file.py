@@ -1,6 +1,7 @@
 """Reads the secrets and variables of a stack's files, merged as by ``docker stack deploy``."""
 
 import re
+import shlex
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -81,6 +82,7 @@ class Stack:
         notes: Warnings about entries that Docker reads differently than they appear.
         unfollowed: The notes about ``include`` and ``extends``, whose files are not read.
         variables: By service and name.
+        specs: Each service's spec; from a file, only what tells how it uses its variables.
         is_running: Whether it was read from the swarm, so that its keys are Docker's own names.
     """
 
@@ -91,6 +93,7 @@ class Stack:
     notes: list[ConfigProblem] = field(default_factory=list)
     unfollowed: list[ConfigProblem] = field(default_factory=list, kw_only=True)
     variables: dict[tuple[str, str], Variable] = field(default_factory=dict, kw_only=True)
+    specs: dict[str, dict[str, Any]] = field(default_factory=dict, kw_only=True, repr=False)
     is_running: bool = field(default=False, kw_only=True)
 
     def add(
@@ -117,6 +120,7 @@ class Stack:
                 self.notes.append(problem((*at, "env_file"), _ENV_FILE_NOTE))
             for name, value in file.environment(settings, at).items():
                 self.variables[service, name] = Variable(service, name, value)
+            file.add_to_spec(self.specs.setdefault(service, {"TaskTemplate": {}}), settings)
             references = file.references(settings, at)
             earlier = self.services.get(service)
             self.services[service] = (
@@ -209,6 +213,43 @@ class _ComposeFileParser:
                 variables[name] = self.text(variables[name], at)
         return variables
 
+    def add_to_spec(self, spec: dict[str, Any], service: Mapping[str, Any]) -> None:
+        """Merge a service's keys into a spec. What Docker would refuse is left out."""
+        container = spec["TaskTemplate"].setdefault("ContainerSpec", {})
+        check, deploy = (_mapping_or_empty(service.get(key)) for key in ("healthcheck", "deploy"))
+        test = check.get("test")
+        given = {
+            "Image": "".join(self._words([service.get("image")])),
+            "Command": self._words(service.get("entrypoint")),
+            "Args": self._words(service.get("command")),
+            "Healthcheck": test
+            and {"Test": self._words(["CMD-SHELL", test] if isinstance(test, str) else test)},
+        }
+        container |= {key: value for key, value in given.items() if value}
+        volumes = service.get("volumes")
+        for volume in volumes if isinstance(volumes, list) else ():
+            container.setdefault("Mounts", []).append(self._mount(volume))
+        if str(deploy.get("mode")).endswith("job"):
+            spec["Mode"] = {"ReplicatedJob": {}}
+        if condition := _mapping_or_empty(deploy.get("restart_policy")).get("condition"):
+            spec["TaskTemplate"]["RestartPolicy"] = {"Condition": condition}
+
+    def _words(self, value: object) -> list[str]:
+        with suppress(ConfigError, ValueError):
+            if isinstance(value, list):
+                return [self.text(word, ()) for word in value]
+            return shlex.split(self.text(value, ()))
+        return []
+
+    def _mount(self, volume: object) -> dict[str, Any]:
+        if isinstance(volume, Mapping):
+            mode = "ro" if str(volume.get("read_only")).lower() in _TRUE else ""
+            parts = self._words([volume.get("source"), volume.get("target"), mode])
+        else:
+            parts = "".join(self._words([volume])).split(":")
+        source, target, mode, *_ = [*parts, "", ""] if parts[1:] else ["", *parts, "", ""]
+        return {"Source": source, "Target": target, "ReadOnly": "ro" in mode.split(",")}
+
     def references(self, service: Mapping[str, Any], at: Key) -> list[StackReference]:
         listed = service.get("secrets") or []
         if not isinstance(listed, list):
@@ -246,6 +287,10 @@ class _ComposeFileParser:
 
 
 _TRUE = frozenset(("true", "yes", "y", "on"))
+
+
+def _mapping_or_empty(value: object) -> Mapping[str, Any]:
+    return value if isinstance(value, Mapping) else {}
 
 
 _NAME = r"[_a-zA-Z][_a-zA-Z0-9]*(?::?[-?][^}]*)?"

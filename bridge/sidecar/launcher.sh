@@ -182,6 +182,7 @@ case $subcommand in
       case $each in unix://*) [ ! -S "${each#unix://}" ] || add -v "${each#unix://}:${each#unix://}" ;; esac
     done ;;
   config | render)  # these substitute variables in the stack files that they are given
+    [ "$subcommand" = render ] || [ -z "$bridge" ] || network=container:$bridge  # for prechecks
     for word; do
       case $word in
         - | /dev/stdin)  # buffer stdin, because it is read twice

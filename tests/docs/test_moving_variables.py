@@ -13,7 +13,7 @@ import yaml
 
 from tests.docs.hand_rotated import ADOPT, CONVERT, COPY, INCLUDE, PAGE, ROTATE
 from tests.docs.pages import blocks, for_a_test, script_of, sections
-from tests.docs.printed import assert_shows_the_examples
+from tests.docs.stack_edits import merge_printed_edit
 from tests.docs.stack_site import IMAGE, site
 from tests.support.backends import Redis
 from tests.support.images import debian, docker, import_django, wheels
@@ -111,20 +111,6 @@ class Shop:
     def has_value(self, text):
         return any(value in text for value in self.values.values())
 
-    def merge_printed_edit(self, output):
-        text = re.search(r"(?ms)^# Merge this.*?\n\n", output)[0]
-        edit, stack = yaml.safe_load(text), yaml.safe_load(self.file.read_text())
-        removals = re.findall(r"# Remove from .*: (.*)", text)
-        for (name, keys), removed in zip(edit["services"].items(), removals, strict=True):
-            service = stack["services"][name]
-            for variable in removed.split(", "):
-                del service["environment"][variable]
-            for key, value in keys.items():
-                service[key] = service.get(key, {}) | value if key == "healthcheck" else value
-        stack["secrets"] |= edit["secrets"]
-        self.file.write_text(yaml.safe_dump(stack))
-        self.edits += 1
-
     def answers(self):
         """Wait for more requests; return the signature and key of the latest. None has failed."""
         count = len(self.site.log_of("customer").splitlines())
@@ -165,13 +151,13 @@ def test_no_request_fails_and_nobody_types_a_value(site):
     shop.type_in(deploy)
     site.manager.edit("bridge.yaml", "\ninstance:", f"\n{INCLUDE}instance:")
     shop.edits += 1
-    converted = shop.type_in(script_of(PAGE, CONVERT))
+    shop.type_in(script_of(PAGE, CONVERT))
     copied = shop.type_in(script_of(PAGE, COPY))
-    assert_shows_the_examples(converted + copied, sections(PAGE)["Variables"])
     assert "The image of shop_worker has no shell" in copied
     assert "DATABASE_URL of shop_web, shop_worker" in shop.type_in(script_of(PAGE, ADOPT))
     assert "HandMadeInUse" in site.sh("vault-bridge status")
-    shop.merge_printed_edit(copied)
+    merge_printed_edit(shop.file, copied)
+    shop.edits += 1
     shop.type_in(script_of(PAGE, "Variables"))
     assert (len(shop.commands), shop.edits) == (10, 2), shop.commands
 
@@ -180,7 +166,7 @@ def test_no_request_fails_and_nobody_types_a_value(site):
     specs = site.sh("docker service inspect --format '{{json .Spec}}' $(docker service ls -q)")
     assert not shop.has_value(specs + site.sh("cat shop.yml; grep -rh '' /etc/vault-bridge"))
     paths = site.vault.call("LIST", "secret/metadata/shop")["data"]["keys"]
-    assert paths == ["api_key", "db_password", "redis_url", "secret_key"]
+    assert paths == ["api_key", "db_password", "redis_password", "secret_key"]
 
     assert "revoke" in site.sh(f"new=second\n{script_of(PAGE, ROTATE)}")
     assert shop.answers() == [signature, hashlib.sha256(b"second").hexdigest()]

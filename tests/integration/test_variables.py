@@ -10,6 +10,7 @@ import tarfile
 import pytest
 import yaml
 
+from bridge.setup.command_values import CommandValue, Form
 from bridge.setup.stack_edit import ServiceToEdit, describe_edits
 from tests.integration.vault_status import as_operator, enable, wait
 from tests.support.images import docker, static_busybox
@@ -113,6 +114,36 @@ def test_a_service_without_a_stack_moves_by_the_printed_command(lab):
     assert {secret["reason"] for secret in lab.status().values()} == {"UpToDate"}
 
 
+def test_a_value_in_a_command_moves_with_its_variable_and_is_then_freed(lab):
+    password, job, web = lab.canary(), lab.name("job"), lab.name("web")
+    lab.service("web", replicas=1, Env=[f"API_TOKEN={password}"], StopSignal="KILL")
+    script = f"printf %s '{password}' > /got; exec sleep 1d"
+    lab.service("job", replicas=1, command=["sh", "-c", script], StopSignal="KILL")
+    options = ("--mount", lab.mount, "--path", "key", "--leave", "*", "--take", f"{web}:*")
+    (entry,) = yaml.safe_load(as_operator(lab, "config", "convert", *options)[0])[
+        "secrets"
+    ].values()
+    lab.secret("key", {}, **entry)
+    edits = json.loads(as_operator(lab, "adopt", "--copy", "--json")[0])["edits"]
+    lab.behind_guard()
+    enable(lab, lab.mount, trigger=False)
+    as_operator(lab, "adopt")
+    findings = json.loads(lab.run("check", "--json", code=None).stdout)["findings"]
+    assert [each["where"] for each in findings if "variable" in each["message"]] == [
+        f"{job}, {web}"
+    ]
+
+    lab.start()
+    lab.cli("sync")
+    for edit in edits:
+        run_printed(lab, edit)
+    new = f"{lab.canary()} '$x'"
+    lab.vault.write(lab.mount, "key", password=f"{new}\n")
+    assert FREED in " ".join(wait(lab, "--until", "unused", "--assume-tested").split())
+    assert lab.swarm.run(job, "cat", "/got") == [new]
+    assert f"API_TOKEN={new}\0" in lab.swarm.run(web, "cat", "/proc/1/environ")[0]
+
+
 def test_a_health_check_works_without_a_shell_and_a_stack(lab):
     archive, image, web = lab.folder / "bare.tar", lab.name("bare:local"), lab.name("web")
     with tarfile.open(archive, "w") as tree:
@@ -130,7 +161,15 @@ def test_a_health_check_works_without_a_shell_and_a_stack(lab):
         Healthcheck={"Test": check, "Interval": 10**9 // 2},
     )
     spec, secrets = lab.swarm.service(web)["Spec"], {"KEY": lab.name("key")}
-    service = ServiceToEdit(spec=spec, image={}, has_shell=False, secrets=secrets, hidden=())
+    service = ServiceToEdit(
+        spec=spec,
+        image={},
+        has_shell=False,
+        secrets=secrets,
+        variables=["KEY"],
+        values=[CommandValue("KEY", "first", Form.PASSWORD)],
+        hidden=(),
+    )
     run_printed(lab, *describe_edits([service]))
     (task,) = lab.swarm.tasks(web)
     assert not task["Spec"]["ContainerSpec"].get("Env")

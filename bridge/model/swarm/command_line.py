@@ -1,6 +1,7 @@
 """A container's commands, without the script that "Move in" puts in front of them."""
 
-from collections.abc import Mapping, Sequence
+import re
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 Json = Mapping[str, Any]
@@ -41,6 +42,17 @@ def health_check_command_of(container: Json) -> list[str]:
     """Return the command of the health check in a ContainerSpec."""
     test = (container.get("Healthcheck") or {}).get("Test")
     return split_export_script(words_of_health_check(test))[1]
+
+
+def command_and_check_of(spec: Json) -> tuple[list[str], list[str]]:
+    """Return both commands in a service's spec."""
+    container = spec["TaskTemplate"].get("ContainerSpec") or {}
+    return command_of(container), health_check_command_of(container)
+
+
+def files_read_by(words: Iterable[str]) -> list[str]:
+    """Return the files of secrets that a command reads in the way of the edit."""
+    return re.findall(r"\$\(cat /run/secrets/([\w.-]+)\)", " ".join(words))
 
 
 def without_export_script(spec: Json) -> Json:

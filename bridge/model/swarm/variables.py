@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass
 from functools import lru_cache
 from typing import Any
 
-from bridge.model.swarm.command_line import command_of, health_check_command_of
+from bridge.model.swarm.command_line import command_of, files_read_by, health_check_command_of
 from bridge.model.text.times import parse_nanoseconds
 from bridge.model.versions.labels import PREFIX, none_if_damaged
 
@@ -47,7 +47,9 @@ def place_digests(task_spec: Mapping[str, Any]) -> str:
     if DIGESTS_KEY in task_spec:
         return str(task_spec[DIGESTS_KEY])
     container = task_spec.get("ContainerSpec") or {}
-    return " ".join(sorted(map(place_digest, (*variables_of(container), *commands_of(container)))))
+    commands = commands_of(container)
+    reads = (f"{name} {file}" for name, words in commands.items() for file in files_read_by(words))
+    return " ".join(sorted(map(place_digest, (*variables_of(container), *commands, *reads))))
 
 
 @dataclass(frozen=True, kw_only=True, order=True, slots=True)
@@ -68,6 +70,8 @@ class Place:
             have had this value; else 0.
         is_for_first_start: Whether a database has read it only to create a user. It then keeps no
             value in use.
+        files: For a command that the edit of `adopt --copy` rewrites: the files from which it will
+            read the value. It is gone once it reads one of them.
     """
 
     service: str = ""
@@ -78,6 +82,7 @@ class Place:
     seen_until: float = 0.0
     since: float = 0.0
     is_for_first_start: bool = False
+    files: tuple[str, ...] = ()
 
     @property
     def is_variable(self) -> bool:
@@ -93,6 +98,8 @@ class Place:
 
     def is_among(self, digests: str) -> bool:
         """Return whether a spec with these ``place_digests`` has this part."""
+        if any(place_digest(f"{self.name} {file}") in digests for file in self.files):
+            return False
         return self.name == SETTINGS or place_digest(self.name) in digests
 
 
@@ -122,6 +129,7 @@ def read_places(text: str) -> tuple[Place, ...]:
                 seen_until=float(raw.get("seen_until", 0)),
                 since=float(raw.get("since", 0)),
                 is_for_first_start=raw.get("is_for_first_start") is True,
+                files=tuple(map(str, raw.get("files", ()))),
             )
         )
     return tuple(places)

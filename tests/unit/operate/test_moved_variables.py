@@ -8,7 +8,14 @@ from bridge.cli.wait.follow import closing_lines
 from bridge.model.swarm.variables import Place, read_places
 from bridge.model.text.times import timestamp
 from bridge.operate.requests import Operator
-from bridge.operate.variables import first_seen_times, place_of, places_after_adoption
+from bridge.operate.variables import (
+    KnownValue,
+    KnownValues,
+    first_seen_times,
+    place_of,
+    places_after_adoption,
+    places_in_services,
+)
 from bridge.report.vault_status.verdict import WaitGoal
 from bridge.setup.credential_variables import Variable, variables_in_spec
 from tests.model.harness.status import Status
@@ -79,6 +86,18 @@ def test_a_copy_that_the_database_reads_again_keeps_the_value_in_use(name, conta
     stack = with_database(name, **container)
     stack.rotate("p2")
     assert last_lines_of_wait(stack) is None
+
+
+def test_a_ping_needs_no_working_password():
+    known = KnownValues([KnownValue("db", "canary-1", "")], {})
+
+    def places_with(script):
+        spec = {"Name": "db", "TaskTemplate": {"ContainerSpec": check(script)}}
+        return list(places_in_services(known, [{"ID": "1", "Spec": spec}]))
+
+    assert not places_with("mysqladmin -pcanary-1 ping")
+    assert places_with("mysqladmin -pcanary-1 ping | grep alive")
+    assert places_with("mysqladmin ping && mysql -pcanary-1 -e 'select 1'")
 
 
 def test_a_moved_value_is_as_old_as_its_spec_until_it_is_rotated():

@@ -92,3 +92,12 @@ def test_without_lists_adopt_finds_the_older_version_of_a_shortened_name():
     stack = running_stack(services, [{"Name": name} for name in names], desired_of(), None)
     (entry,) = convert(stack, "kv", "{name}", "password", services=False).secrets.values()
     assert entry["adopt_names"] == names
+
+
+def test_a_password_that_only_its_database_has_gets_no_entry():
+    database = service("shop_db", "root", "shared", image="mariadb")
+    database["TaskTemplate"]["ContainerSpec"]["Env"] = [
+        "MARIADB_ROOT_PASSWORD_FILE=/run/secrets/file0",
+        "MARIADB_PASSWORD_FILE=/run/secrets/file1",
+    ]
+    assert list(converted(database, service("shop_web", "shared")).secrets) == ["shared"]

@@ -14,7 +14,9 @@ from bridge.decide.services.restart_harm import LOSES_DATABASE, STARTS_FIRST, ST
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.content.payload import render
 from bridge.operate.variables import KnownValue, KnownValues
+from bridge.setup.command_values import CommandValue, Form
 from bridge.setup.credential_variables import Variable
+from bridge.setup.logins import service_at
 from bridge.setup.stack_edit import EXPORT_SCRIPT, ServiceToEdit, describe_edits
 
 
@@ -51,26 +53,161 @@ def convert(services, *options, code=0):
     return yaml.safe_load(result.stdout)["secrets"] if code == 0 else None, result.stderr
 
 
-def test_vault_gets_each_value_once():
-    url = "postgresql://shop:canary%2F1@db/shop"
+def paths_of(entries):
+    return {name: entry["kv"]["path"] for name, entry in entries.items()}
+
+
+def database(check=None, volumes=("db:/var/lib/mysql",), **variables):
+    variables = {"MYSQL_ROOT_PASSWORD": "canary-root", "MYSQL_PASSWORD": "canary/1"} | variables
+    keys = {"healthcheck": {"test": check}} if check else {}
+    return {"image": "mariadb:11", "environment": variables, "volumes": list(volumes), **keys}
+
+
+WEB = {"environment": {"DATABASE_URL": "mysql://shop:canary%2F1@db/shop"}}
+
+
+def test_vault_gets_each_value_once_and_a_database_keeps_its_own():
+    url = WEB["environment"]["DATABASE_URL"]
     entries, notes = convert(
         {
-            "db": {"environment": ["POSTGRES_PASSWORD=canary/1", "POSTGRES_USER=shop"]},
+            "backup": {"environment": {"MYSQL_PWD": "canary/1", "MYSQL_USER": "shop"}},
+            "db": database(MYSQL_USER="shop"),
             "web": {"environment": {"DATABASE_URL": url, "API_KEY": "canary-long-key"}},
             "worker": {"environment": {"DB": url, "PAY": "canary-long-key", "API_KEY": "canary3"}},
         }
     )
-    assert {name: entry["kv"]["path"] for name, entry in entries.items()} == {
-        "shop_postgres_password": "shop/postgres_password",
-        "shop_database_url": "shop/postgres_password",
+    assert paths_of(entries) == {
+        "shop_mysql_pwd": "shop/db_password",
+        "shop_mysql_user": "shop/db_password",
+        "shop_database_url": "shop/db_password",
         "shop_api_key": "shop/api_key",
         "shop_worker_api_key": "shop/worker_api_key",
     }
-    template = "postgresql://shop:{{ password | trim | urlencode }}@db/shop"
-    assert entries["shop_database_url"]["template"] == template
+    assert entries["shop_database_url"]["template"] == (
+        "mysql://{{ username | trim | urlencode }}:{{ password | trim | urlencode }}@db/shop"
+    )
     users = {"shop_web": ["API_KEY"], "shop_worker": ["PAY"]}
     assert entries["shop_api_key"]["adopt_variables"] == users
-    assert "one):\n  shop_db: POSTGRES_USER\n" in notes
+    assert entries["shop_api_key"]["trailing_newline"] == "strip"
+    assert "one):\n  shop_db: MYSQL_PASSWORD, MYSQL_ROOT_PASSWORD, MYSQL_USER\n" in notes
+
+
+@pytest.mark.parametrize(
+    ("server", "why"),
+    [
+        (database("mysql -p$$MYSQL_PASSWORD -e 'select 1'"), "logs in with it in its health check"),
+        (database(volumes=()), "has no volume for its data"),
+        (database(BACKUP_PASSWORD="canary/1"), "may read it at each start"),
+    ],
+)
+def test_a_value_that_a_database_reads_again_does_not_move(server, why):
+    entries, notes = convert({"db": server, "web": WEB})
+    assert not entries
+    assert why in next(line for line in notes.splitlines() if "DATABASE_URL is left" in line)
+    assert convert({"db": server, "web": WEB}, "--take", "DATABASE_URL")[0]
+
+
+def test_a_path_without_a_known_server_is_named_after_its_commonest_variable():
+    services = {
+        "backup": {"environment": {"PGPASSWORD": "canary-1"}},
+        "cron": {"environment": {"SQL_PASS": "canary-1"}},
+        **{name: {"environment": {"DB_PASSWORD": "canary-1"}} for name in ("web", "worker")},
+    }
+    assert paths_of(convert(services)[0]) == {"shop_db_password": "shop/db_password"}
+
+
+@pytest.mark.parametrize(
+    ("user", "secret"),
+    [
+        ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
+        ("S3_ACCESS_KEY", "S3_SECRET_KEY"),
+        ("GOOGLE_CLIENT_ID", "GOOGLE_CLIENT_SECRET"),
+        ("MAILJET_API_KEY", "MAILJET_API_SECRET"),
+        ("PGUSER", "PGPASSWORD"),
+        ("DB_USER", "DB_USER_PASSWORD"),
+        ("spring.datasource.username", "spring.datasource.password"),
+    ],
+)
+def test_a_secret_and_its_id_share_a_path(user, secret):
+    services = {"web": {"environment": {user: "canary-id", secret: "canary-secret"}}}
+    entries = convert(services)[0].values()
+    assert len({entry["kv"]["path"] for entry in entries}) == 1
+    fields = {entry["kv"]["field"]: entry["adopt_variables"]["shop_web"] for entry in entries}
+    assert fields == {"username": [user], "password": [secret]}
+    assert len(convert(services, "--leave", user)[0]) == 1
+
+
+def test_an_id_moves_wherever_it_is_but_a_database_with_a_users_name_stays():
+    api = {"OAUTH_CLIENT_ID": "canary-client-id", "OAUTH_CLIENT_SECRET": "canary-secret"}
+    api |= {"DB_USER": "canary_shop_1", "DB_NAME": "canary_shop_1", "DB_PASSWORD": "x-canary"}
+    front = {"PUBLIC_CLIENT_ID": "canary-client-id"}
+    _, notes = convert({"api": {"environment": api}, "front": {"environment": front}})
+    assert "  shop_front: PUBLIC_CLIENT_ID\nVariables left" in notes
+    assert "takes one):\n  shop_api: DB_NAME\n" in notes
+
+
+def test_a_service_that_would_keep_the_former_user_is_named():
+    _, notes = convert({"web": WEB, "cron": {"environment": {"MYSQL_PWD": "canary/1"}}})
+    assert "shop_cron gets the password of secret/shop/database_password, but not its user" in notes
+
+
+def test_a_value_in_a_command_moves_with_its_variable():
+    cache = {"image": "redis", "command": "redis-server --requirepass canary-1"}
+    web = {"environment": {"REDIS_PASSWORD": "canary-1"}}
+    flower = {"command": ["flower", "--broker=redis://:canary-1@cache"]}
+    entries, notes = convert({"cache": cache, "web": web, "flower": flower})
+    # The server has an entry of its own, so that no client is rolled before it.
+    assert [list(entry["adopt_variables"]) for entry in entries.values()] == [
+        *(["shop_web"], ["shop_cache"], ["shop_flower"])
+    ]
+    assert set(paths_of(entries).values()) == {"shop/redis_password"}
+    assert "a rotation restarts it" in notes
+
+    probe = {"healthcheck": {"test": ["CMD", "node", "-e", "login('canary-1')"]}}
+    entries, notes = convert({"cache": cache, "web": web | probe})
+    assert not entries
+    assert "is left, since shop_web has its value in its health check" in notes
+
+
+@pytest.mark.parametrize(
+    ("variables", "precheck"),
+    [
+        (WEB["environment"], "mysql://shop_db/shop"),
+        ({"DSN": "shop:canary/1@tcp(db:3306)/shop"}, "mysql://shop_db:3306/shop"),
+        ({"WP_DB_PASSWORD": "canary/1", "WP_DB_USER": "shop"}, "mysql://shop_db"),
+        (
+            {"DB_PASS": "canary2", "DB_USER": "u", "DB_HOST": "pg.test:5432", "DB_NAME": "x"},
+            "postgresql://pg.test:5432/x",
+        ),
+        (
+            {"URL": "postgresql+asyncpg://u:canary2@pg.test/x?sslmode=require"},
+            {"url": "postgresql://pg.test/x", "sslmode": "require"},
+        ),
+        (
+            {"URL": "rediss://u:canary2@r.test/1"},
+            {"url": "rediss://r.test", "user_field": "username"},
+        ),
+        ({"URL": "amqp://u:canary2@db"}, None),
+        ({"URL": "postgres://u:canary2@localhost/x"}, None),
+    ],
+)
+def test_from_a_file_the_precheck_is_a_comment(variables, precheck):
+    services = {"db": database(), "web": {"environment": variables}}
+    arguments = ["config", "convert", "-", "--stack", "shop"]
+    text = CliRunner().invoke(cli, arguments, input=yaml.safe_dump({"services": services})).stdout
+    assert not any("precheck" in entry for entry in yaml.safe_load(text)["secrets"].values())
+    entry, *_ = yaml.safe_load(text.replace("# precheck", "precheck"))["secrets"].values()
+    assert entry.get("precheck") == precheck
+
+
+def test_the_db_of_another_stack_is_the_server_only_on_a_shared_network():
+    def spec(name, network):
+        networks = [{"Target": network, "Aliases": [name.partition("_")[2]]}]
+        return {"Name": name, "TaskTemplate": {"Networks": networks}}
+
+    server = spec("news_db", "news")
+    assert service_at("db", spec("shop_web", "shop"), [server]) is None
+    assert service_at("db", spec("shop_web", "news"), [server]) is server
 
 
 def convert_beside(password, value):
@@ -83,7 +220,7 @@ def convert_beside(password, value):
     "value",
     [
         "https://u:canary-1@host/?token=canary2",
-        "https://canary0123456789abcdef:canary-1@host",
+        "https://u:canary-1@canary0123456789abcdef",
         "https://u:canary-1@host/canary2",
         "redis://u:canary-1@host/0?auth=canary2",
         "redis://u:canary-1@host/0#canary2",
@@ -96,13 +233,13 @@ def convert_beside(password, value):
 )
 def test_a_value_with_unknown_parts_is_stored_whole(value):
     entry, notes = convert_beside("canary-1", value)
-    assert (entry["kv"]["path"], entry.get("template")) == ("shop/other", None)
-    assert "shop_other has a password that is stored elsewhere too" in notes
+    assert entry["kv"] == {"mount": "secret", "path": "shop/password", "field": "other"}
+    assert "OTHER cannot become a template" in notes
 
 
 def rendered(entry, password):
     content = Content(format=Format.TEMPLATE, template=entry["template"])
-    return render({"password": password}, content).reveal().decode()
+    return render({"username": "u", "password": password}, content).reveal().decode()
 
 
 @pytest.mark.parametrize(
@@ -171,18 +308,24 @@ def test_options_correct_the_guess():
     assert "no variable matches LICENCE" in convert(services, "--take", "LICENCE", code=2)[1]
 
 
-def edit_for(container, image):
+EARLIER_SCRIPT = f'{EXPORT_SCRIPT.splitlines()[0]}\nexec env -- "$@"'
+
+
+def edit_for(container, image, **more):
     spec = {
         "Name": "shop_web",
         "Labels": {"com.docker.stack.namespace": "shop"},
         "TaskTemplate": {"ContainerSpec": container},
     }
-    service = ServiceToEdit(
-        spec=spec, image=image, has_shell=True, secrets={"KEY": "shop_key"}, hidden={"canary"}
-    )
-    (text,) = describe_edits([service])
+    keys = {"secrets": {"KEY": "shop_key"}, "variables": ["KEY"], "hidden": {"canary"}} | more
+    (text,) = describe_edits([ServiceToEdit(spec=spec, image=image, has_shell=True, **keys)])
     edit = yaml.safe_load(text)["services"]["web"]
-    return edit["entrypoint"][3:], edit.get("command"), edit.get("healthcheck", {}).get("test")
+    entrypoint = edit.get("entrypoint", [])
+    return (
+        entrypoint[3:] if keys["variables"] else entrypoint,
+        edit.get("command"),
+        edit.get("healthcheck", {}).get("test"),
+    )
 
 
 @pytest.mark.parametrize(
@@ -190,8 +333,9 @@ def edit_for(container, image):
     [
         ({}, ["KEY", "/init"], ["serve", "$$PORT"]),
         ({"Args": ["work"]}, ["KEY", "/init"], None),
-        ({"Command": ["run", "-pcanary"]}, ["KEY", "run", "AS_BEFORE"], None),
+        ({"Command": ["run", "-pcanary"]}, ["KEY", "run", "-pAS_BEFORE"], None),
         ({"Command": ["/bin/sh", "-c", EXPORT_SCRIPT, "OLD", "run"]}, ["OLD KEY", "run"], None),
+        ({"Command": ["/bin/sh", "-c", EARLIER_SCRIPT, "OLD", "run"]}, ["OLD KEY", "run"], None),
     ],
 )
 def test_the_edit_starts_what_ran_before(container, entrypoint, command):
@@ -200,10 +344,35 @@ def test_the_edit_starts_what_ran_before(container, entrypoint, command):
 
 
 def test_a_health_check_gets_the_variables_unless_it_is_disabled():
-    image = {"Healthcheck": {"Test": ["CMD-SHELL", "ping $KEY"]}}
+    # A container does not inherit its image's SHELL.
+    image = {"Healthcheck": {"Test": ["CMD-SHELL", "ping $KEY"]}, "Shell": ["/bin/bash", "-c"]}
     test = edit_for({"Healthcheck": {"Interval": 1}}, image)[2]
     assert test[4:] == ["KEY", "/bin/sh", "-c", "ping $$KEY"]
     assert edit_for({"Healthcheck": {"Test": ["NONE"]}}, image)[2] is None
+
+
+def test_a_command_and_a_health_check_read_the_file():
+    keys = {"variables": [], "values": [CommandValue("KEY", "canary-1", Form.PASSWORD)]}
+    read, image = "KEY=$$(cat /run/secrets/KEY) || exit; ", {"Entrypoint": ["/init"]}
+    assert edit_for({"Args": ["serve", "-pcanary-1"]}, image, **keys) == (
+        ["/bin/sh", "-c"],
+        [f'{read}exec /init serve -p"$${{KEY}}"'],
+        None,
+    )
+    script = {"Args": ["sh", "-c", "serve canary-1"]}
+    assert edit_for(script, image, **keys) == ([], ["sh", "-c", f'{read}serve "$${{KEY}}"'], None)
+    check = {"Healthcheck": {"Test": ["CMD-SHELL", "ping canary-1"]}}
+    test = ["CMD", "/bin/sh", "-c", f'{read}ping "$${{KEY}}"']
+    assert edit_for(check, image, **keys) == ([], None, test)
+
+
+@pytest.mark.skipif(not shutil.which("busybox"), reason="busybox is not installed")
+def test_the_script_starts_the_program_of_the_image_and_not_that_of_busybox(tmp_path):
+    (tmp_path / "httpd").write_text("#!/bin/sh\necho own")
+    (tmp_path / "httpd").chmod(0o755)
+    command = ["busybox", "sh", "-c", EXPORT_SCRIPT, "", "httpd", "--help"]
+    environ = {"PATH": f"/nowhere:{tmp_path}:/usr/bin:/bin"}
+    assert subprocess.run(command, env=environ, capture_output=True, check=False).stdout == b"own\n"
 
 
 @pytest.mark.parametrize("shell", ["dash", "bash", "busybox sh"])
@@ -246,7 +415,7 @@ def test_the_edit_of_a_stack_prevents_the_harms_that_it_can():
     }
     harms = [STARTS_FIRST, STOPS_SLOWLY, replace(LOSES_DATABASE, constraint="node.hostname == a")]
     service = ServiceToEdit(
-        spec=spec, image={}, has_shell=True, secrets={"KEY": "key"}, hidden=(), harms=harms
+        spec=spec, image={}, has_shell=True, secrets={}, variables=[], hidden=(), harms=harms
     )
     (text,) = describe_edits([service])
     assert yaml.safe_load(text)["services"]["db"]["deploy"] == {
