@@ -8,18 +8,21 @@ secrets share their tries, since each failed login brings an account nearer to i
 import hmac
 import json
 import secrets
+import threading
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import Future
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import partial
 
 from bridge.apply.damage import Fields, RenderedVersion
 from bridge.apply.version_reader import ReadVersion, read_kv_fields
-from bridge.errors import VaultRefused
+from bridge.decide.versions.controls import try_with_controls
+from bridge.errors import ContentRefused, VaultRefused
 from bridge.model.configuration.desired import TrailingNewline
-from bridge.model.configuration.probe import Precheck, digest_of_prechecks
+from bridge.model.configuration.probe import Engine, Precheck, PrecheckFailure, digest_of_prechecks
 from bridge.model.content.fields import fields_as_strings, leaves_of
-from bridge.model.content.payload import leaves_used
+from bridge.model.content.payload import leaves_used, render_files
 from bridge.model.cycle.actions import CreateSecret, DuePrechecks
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
@@ -27,7 +30,7 @@ from bridge.model.stored.refusals import ContentVerdict, PrecheckTries
 from bridge.model.versions.labels import PRECHECKED
 from bridge.model.versions.source import Identity
 from bridge.runtime.cancellation import start_in_thread
-from bridge.servers.prechecks import PrecheckFailure, try_value
+from bridge.servers.prechecks import try_value
 lazy from bridge.model.content.template import fields_trimmed_by_template
 
 MAX_SECONDS = 30.0
@@ -73,6 +76,7 @@ class Prechecker:
         self._clock = clock
         self._key = secrets.token_bytes()
         self._tries: dict[tuple[Identity, Precheck, bytes], _Try] = {}
+        self._accounts: dict[object, threading.Lock] = defaultdict(threading.Lock)
         self._refusals: dict[tuple[Precheck, bytes], PrecheckFailure] = {}
 
     def outcome_while_waiting(self, action: CreateSecret) -> Outcome | None:
@@ -104,9 +108,9 @@ class Prechecker:
         if verdict := _repeated_refusal(action, due, version.fields, read):
             return Outcome(action, Result.REFUSED, verdict.message, verdict)
         unchanged = _unchanged_fields(due, version, read)
-        values = _values_as_delivered(version)
+        values, in_use = _values_as_delivered(version), _values_in_use(due, version, read)
         tries = {
-            precheck: self._shared_or_new_try(action, precheck, values)
+            precheck: self._shared_or_new_try(action, precheck, values, in_use)
             for precheck in due.prechecks
             if not precheck.fields <= unchanged
         }
@@ -121,20 +125,32 @@ class Prechecker:
             each.answered.add(action.secret)
             if failure := self._failure_or_earlier_refusal(each):
                 failures[precheck] = failure
-        if any(failure.is_refusal or not due.may_go_untested for failure in failures.values()):
-            return _held(action, due, failures)
+        if held := {p: failure for p, failure in failures.items() if _holds(failure, due)}:
+            return _held(action, due, held)
         passed = _passed_fields(due, tries, failures)
         is_testable = _differs_only_in_values(due, version, passed, read)
         return {PRECHECKED: json.dumps(sorted(passed))} if passed and is_testable else {}
 
     def _shared_or_new_try(
-        self, action: CreateSecret, precheck: Precheck, values: Mapping[str, str]
+        self,
+        action: CreateSecret,
+        precheck: Precheck,
+        values: Mapping[str, str],
+        in_use: Mapping[str, str] | None,
     ) -> _Try:
         # Two secrets may deliver one field differently, as with `decode`.
         text = json.dumps([values.get(name) for name in sorted(precheck.fields)])
         key = (action.identity, precheck, hmac.digest(self._key, text.encode(), "sha256"))
         if key not in self._tries or action.secret in self._tries[key].answered:
-            result = start_in_thread(partial(try_value, precheck, values))
+            account = precheck.host, precheck.port, precheck.user or values.get(precheck.user_field)
+            # Two secrets' refused logins must not follow each other either.
+            lock = threading.Lock() if precheck.engine == Engine.HTTP else self._accounts[account]
+
+            def run() -> PrecheckFailure | None:
+                with lock:
+                    return try_with_controls(precheck, values, in_use, try_value)
+
+            result = start_in_thread(run)
             self._tries[key] = _Try(action.identity, precheck, result, self._clock(), key[-1])
         return self._tries[key]
 
@@ -142,18 +158,37 @@ class Prechecker:
         """Return why a try has failed. Only a passed try takes a value's refusal back."""
         key = attempt.precheck, attempt.value
         failure = _failure_of(attempt.precheck, attempt.result)
-        if failure is None:
+        if failure is None or failure.is_blind:
             self._refusals.pop(key, None)
-        elif failure.is_refusal:
+            return failure
+        if failure.is_refusal:
             self._refusals[key] = failure
-        return self._refusals.get(key, failure)
+        return replace(self._refusals.get(key, failure), may_lock=failure.may_lock)
 
     def _is_running(self, attempt: _Try) -> bool:
         return not attempt.result.done() and self._clock() <= attempt.began + MAX_SECONDS
 
 
+def _holds(failure: PrecheckFailure, due: DuePrechecks) -> bool:
+    if failure.is_blind:
+        return False  # the value goes out as untested, as it would without a precheck
+    return failure.is_refusal or not (due.is_approved if failure.may_lock else due.may_go_untested)
+
+
+def _values_in_use(
+    due: DuePrechecks, version: RenderedVersion, read: ReadVersion
+) -> dict[str, str] | None:
+    fields = read_kv_fields(due.worked, read) if due.worked else None
+    with suppress(ContentRefused):  # it was made with other settings
+        if fields:
+            files = render_files(fields, version.content)
+            return _values_as_delivered(replace(version, fields=fields, files=files))
+    return None
+
+
 def _equal_fields(fields: Fields, former: Fields | None) -> set[str]:
-    return {name for name, value in (former or {}).items() if fields.get(name) == value}
+    new, old = ({**each, **leaves_of(each)} for each in (fields, former or {}))
+    return {name for name, value in old.items() if new.get(name) == value}
 
 
 def _unchanged_fields(due: DuePrechecks, version: RenderedVersion, read: ReadVersion) -> set[str]:
@@ -190,6 +225,11 @@ def _differs_only_in_values(
     return leaves_used(content, had) <= {*version.fields, *leaves_of(version.fields)}
 
 
+def _has_same_values(precheck: Precheck, fields: Fields, former: Fields) -> bool:
+    new, old = ({**each, **leaves_of(each)} for each in (fields, former))
+    return all(new.get(name) == old.get(name) for name in precheck.fields)
+
+
 def _repeated_refusal(
     action: CreateSecret, due: DuePrechecks, fields: Fields, read: ReadVersion
 ) -> ContentVerdict | None:
@@ -206,8 +246,7 @@ def _repeated_refusal(
     repeated = {
         position: precheck
         for position, precheck in enumerate(due.prechecks)
-        if position in earlier.tries.refused
-        and all(fields.get(name) == former.get(name) for name in precheck.fields)
+        if position in earlier.tries.refused and _has_same_values(precheck, fields, former)
     }
     if not repeated:
         return None
@@ -221,7 +260,7 @@ def _repeated_refusal(
 
 def _values_as_delivered(version: RenderedVersion) -> dict[str, str]:
     """Return the fields, decoded and without a newline where the secret's settings say so."""
-    values = fields_as_strings(version.fields)
+    values = fields_as_strings({**version.fields, **leaves_of(version.fields)})
     if version.content.field and version.content.trailing_newline == TrailingNewline.STRIP:
         # The entry of a user tries its password too, which another entry strips in the same way.
         values = {name: text.rstrip("\r\n") for name, text in values.items()}
@@ -275,6 +314,11 @@ def _held(
         action.content.shape,
         Reason.PRECHECK_FAILED,
         message,
-        tries=replace(tries, count=count + 1, refused=refused),
+        tries=replace(
+            tries,
+            count=count + 1,
+            refused=refused,
+            may_lock=any(f.may_lock for f in failures.values()),
+        ),
     )
     return Outcome(action, Result.REFUSED, message, verdict)

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from bridge.errors import Exit
 from bridge.model.configuration.desired import Desired
-from bridge.model.configuration.probe import Precheck, probe_for
+from bridge.model.configuration.probe import Engine, Precheck, probe_for
 from bridge.model.reporting.findings import Finding, Level
 from bridge.servers.database_login import has_driver, why_database_is_unreachable
 from bridge.servers.prechecks import try_value
@@ -49,7 +49,8 @@ def _check_precheck(precheck: Precheck, *, is_issued: bool) -> Finding:
         # The database of a KV value may be deployed only once the first version is mirrored.
         level, code = (Level.ERROR, Exit.HELD) if is_issued else (Level.WARNING, Exit.DONE)
         return Finding(level, "", message, code, unreachable=precheck.host)
-    if is_issued:  # a login would need a new credential
+    # An issued login would need a new credential, and MySQL counts a wrong one against its user.
+    if is_issued or (precheck.engine == Engine.MYSQL and precheck.user):
         return Finding(Level.OK, "", f"{precheck} accepts connections")
     return check_wrong_value(precheck)
 

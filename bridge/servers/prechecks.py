@@ -1,26 +1,15 @@
 """Asks the server of a ``precheck`` once whether it accepts the fields of a KV value."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from http import HTTPStatus
 
 from bridge.errors import ContentRefused, VaultRefused
-from bridge.model.configuration.probe import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck, PrecheckFailure
 from bridge.servers.database_login import TIMEOUT, log_in
 from bridge.servers.probe_attempt import request_status
 lazy from bridge.model.content.template import render_template
 
-
-@dataclass(frozen=True, slots=True)
-class PrecheckFailure:
-    """Why a value has not passed. The message never has the value, or an answer's body (I6).
-
-    Attributes:
-        is_refusal: Whether the value is at fault. Otherwise the server could not be asked.
-    """
-
-    message: str
-    is_refusal: bool
+_BUSY = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
 def try_value(precheck: Precheck, fields: Mapping[str, str]) -> PrecheckFailure | None:
@@ -54,5 +43,12 @@ def _try_request(precheck: Precheck, fields: Mapping[str, str]) -> PrecheckFailu
         return PrecheckFailure(f"{precheck} refuses it with status {status}", is_refusal=True)
     if isinstance(status, int) and HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
         return None
+    if (
+        isinstance(status, int)
+        and status < HTTPStatus.INTERNAL_SERVER_ERROR
+        and status not in _BUSY
+    ):
+        message = f"{precheck} answers it with status {status}"
+        return PrecheckFailure(message, is_refusal=False, is_answer=True)
     cause = status if isinstance(status, str) else f"it answered with status {status}"
     return PrecheckFailure(f"it could not be tried at {precheck}: {cause}", is_refusal=False)

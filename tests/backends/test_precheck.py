@@ -4,9 +4,11 @@ from contextlib import closing
 
 import pytest
 
+from bridge.decide.versions.controls import try_with_controls
 from bridge.errors import VaultRefused
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.servers.database_login import log_in
+from bridge.servers.prechecks import try_value
 from tests.support.backends import HOST, MariaDb, Redis
 from tests.support.prechecks import rotate_past_a_typo, set_user
 
@@ -45,3 +47,19 @@ def test_redis_refuses_a_user_that_a_restart_has_dropped_and_nothing_else(cache)
         log_in(precheck, login)
     cache.start()
     assert log_in(precheck, login, worked_before=True).startswith("redis refuses it")
+
+
+def test_typos_block_no_account_of_mariadb(require, tmp_path_factory):
+    require(MariaDb.program)
+    with closing(MariaDb(tmp_path_factory.mktemp("db") / "data")) as server:
+        server.execute(
+            "CREATE USER shop IDENTIFIED BY 'the-password'", "SET GLOBAL max_password_errors = 2"
+        )
+        precheck = Precheck(
+            engine=Engine.MYSQL, host=HOST, port=server.port, user="shop", user_field=""
+        )
+        in_use = {"password": "the-password"}
+        for _ in range(4):
+            failure = try_with_controls(precheck, {"password": "a-typo"}, in_use, try_value)
+            assert (failure.is_refusal, failure.may_lock) == (True, False)
+            assert try_with_controls(precheck, in_use, None, try_value) is None

@@ -16,7 +16,7 @@ from bridge.model.configuration.desired import (
     LeaseRules,
     Mapping,
 )
-from bridge.model.configuration.probe import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck, PrecheckFailure
 from bridge.model.cycle.memory import Memory
 from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
@@ -26,7 +26,6 @@ from bridge.operate.requests import Operator
 from bridge.report.status.exits import exit_code
 from bridge.report.vault_status.documents import Version
 from bridge.report.vault_status.verdict import EXIT_CODES, WaitGoal
-from bridge.servers.prechecks import PrecheckFailure
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from tests.days.stack import HALVES, secrets_by_service, text_of

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from psycopg.sql import SQL, Identifier, Literal
 
+from bridge.decide.versions.controls import try_with_controls
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.servers.prechecks import try_value
 from tests.support.certificates import Authority
@@ -106,3 +107,29 @@ def test_a_server_that_hangs_holds_only_its_write_until_that_is_approved(lab, ap
     assert "untested" in lab.cli("approve", lab.name("db"))
     lab.start()
     eventually(lambda: 2 in lab.versions("db"))
+
+
+@pytest.mark.parametrize(
+    ("path", "key", "verdict"),
+    [
+        ("/me", "the-second-key", None),
+        ("/picky", "the-second-key", None),
+        ("/picky", "a-typo", "is_refusal"),
+        ("/open", "a-typo", "is_blind"),
+        ("/moved", "the-second-key", "is_answer"),
+    ],
+)
+def test_an_api_is_judged_beside_its_controls(api, path, key, verdict):
+    api.keys.update(("the-first-key", "the-second-key"))
+    precheck = Precheck(
+        engine=Engine.HTTP,
+        host="127.0.0.1",
+        port=api.server_port,
+        user_field="",
+        url=api.url + path,
+        headers=tuple(HEADERS.items()),
+    )
+    new, in_use = {"password": key}, {"password": "the-first-key"}
+    failure = try_with_controls(precheck, new, in_use, try_value)
+    found = [name for name in ("is_refusal", "is_blind", "is_answer") if getattr(failure, name, 0)]
+    assert (found, failure is None) == ([verdict] if verdict else [], verdict is None)

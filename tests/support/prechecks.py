@@ -17,14 +17,14 @@ HEADERS = {"Authorization": "Bearer {{ password }}"}
 
 
 class Api(BaseHTTPRequestHandler):
-    """`/me` needs a key, `/open` needs none, `/moved` redirects, and `/hangs` waits."""
+    """`/me` and `/picky` need a key, `/open` needs none, `/moved` redirects, and `/hangs` waits."""
 
     def do_GET(self):
         key = self.headers["Authorization"].encode("latin-1").decode().removeprefix("Bearer ")
         self.server.paths.append(self.path)
         if self.path == "/hangs":
             self.server.release.wait()
-        usual = 200 if key in self.server.keys else 401
+        usual = 200 if key in self.server.keys else 400 if self.path == "/picky" else 401
         self.send_response({"/open": 200, "/moved": 302}.get(self.path, usual))
         self.send_header("Location", "/open")
         self.end_headers()
@@ -60,7 +60,9 @@ def rotate_past_a_typo(lab: Lab, precheck: Any, accept: Callable[[str], object])
     enable(lab, lab.mount)
     lab.start()
     wait(lab, "--instance", lab.name("bridge"))
-    assert "refuses a wrong value" in lab.cli("check", code=None)
+    # MySQL would count a wrong value against the user.
+    found = "accepts connections" if str(precheck).startswith("mysql") else "refuses a wrong value"
+    assert found in lab.cli("check", code=None)
 
     def tasks_and_alias() -> tuple[set[str], str]:
         return {task["ID"] for task in lab.swarm.tasks(api)}, lab.swarm.secret(name)["ID"]

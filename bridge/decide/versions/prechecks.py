@@ -27,7 +27,8 @@ _STEPS_AFTER_REFUSAL = (
     Step("retry", Command("retry"), when="the server accepts the value by now"),
 )
 _STEPS_WITHOUT_ANSWER = (
-    Step("let the bridge reach the server of `precheck`"),
+    Step("let the bridge reach the server of `precheck`", when="it cannot"),
+    Step("correct the value or `precheck`, and retry", Command("retry"), when="the server answers"),
     Step("approve it", Command("approve"), when="it may go to the services untested"),
 )
 
@@ -48,12 +49,14 @@ def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
     failure = failure and _under_present_settings(failure, secret)
     own_failure = failure if failure and failure.identity == create.identity else None
     worked = (v for v in versions if v.counts_as_working and not v.is_quarantined_for_all)
+    may_go_untested = _may_go_untested(target, own_failure, context)
     due = DuePrechecks(
         prechecks=secret.prechecks,
         newest=versions[0],
         worked=next(worked, None),
         failure=failure,
-        may_go_untested=_may_go_untested(target, own_failure, context),
+        may_go_untested=may_go_untested,
+        is_approved=may_go_untested and _is_approved(target, context),
     )
     target = replace(target, create=replace(create, prechecks=due))
     if own_failure is None or due.may_go_untested:
@@ -101,15 +104,22 @@ def _under_present_settings(failure: ContentVerdict, secret: DesiredSecret) -> C
     return replace(failure, shape=secret.content.shape, tries=tries)
 
 
+def _is_approved(target: SecretTarget, context: Context) -> bool:
+    approval = context.swarm.approvals.get(target.secret.name)
+    return bool(
+        approval and approval.untested and target.current and approval.covers(target.current)
+    )
+
+
 def _may_go_untested(
     target: SecretTarget, failure: ContentVerdict | None, context: Context
 ) -> bool:
-    if failure and failure.tries and failure.tries.refused:
+    tries = failure.tries if failure else None
+    if tries and tries.refused:
         return False
-    approval = context.swarm.approvals.get(target.secret.name)
-    if approval and approval.untested and target.current and approval.covers(target.current):
+    if _is_approved(target, context):
         return True
-    return _are_all_services_down(target, context)
+    return not (tries and tries.may_lock) and _are_all_services_down(target, context)
 
 
 def _with_hold_for_failure(

@@ -2,7 +2,7 @@
 
 import hashlib
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from fnmatch import fnmatchcase
 
@@ -136,6 +136,24 @@ class Precheck:
         if self.engine == Engine.HTTP:
             return self.url.partition("?")[0]
         return f"{self.engine}://{self.host}:{self.port}/{self.database}"
+
+
+@dataclass(frozen=True, slots=True)
+class PrecheckFailure:
+    """Why a value has not passed. The message never has the value, or an answer's body (I6).
+
+    Attributes:
+        is_refusal: Whether the value is at fault.
+        is_answer: For another failure: whether the server has answered, and was not busy.
+        is_blind: Whether the server accepts the value, but a wrong one too.
+        may_lock: Whether a further try could be the account's second refused login in a row.
+    """
+
+    message: str
+    is_refusal: bool
+    is_answer: bool = field(default=False, kw_only=True)
+    is_blind: bool = field(default=False, kw_only=True)
+    may_lock: bool = field(default=False, kw_only=True)
 
 
 def digest_of_prechecks(prechecks: tuple[Precheck, ...]) -> str:

@@ -83,6 +83,8 @@ class DuePrechecks:
         failure: The verdict of the latest try, or the refusal of an earlier write that was never
             mirrored; None if there is neither.
         may_go_untested: Whether it is mirrored even if a server cannot be asked.
+        is_approved: Whether an operator has said so, which also passes a database that refuses both
+            it and the value in use.
     """
 
     prechecks: tuple[Precheck, ...]
@@ -90,6 +92,7 @@ class DuePrechecks:
     worked: SecretVersion | None = field(repr=False, compare=False)
     failure: ContentVerdict | None = None
     may_go_untested: bool = False
+    is_approved: bool = False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)

@@ -24,7 +24,7 @@ from bridge.model.versions.labels import (
 from bridge.model.versions.source import Identity
 
 DELAYS_AFTER_REFUSAL = (10.0, 60.0, 300.0)
-"""Seconds before each further try of a refused value. Five failures may lock an account."""
+"""Seconds before each further try of a refused value. Its server may get it a little late."""
 
 _FIRST_DELAY_WITHOUT_ANSWER, _LONGEST_DELAY_WITHOUT_ANSWER = 5.0, 120.0
 
@@ -39,18 +39,22 @@ class PrecheckTries:
         refused: The positions of the prechecks that have refused the value. Only a passed try
             takes that back.
         at: The time of the latest try, seconds since the epoch.
+        may_lock: Whether no good login has followed a refused one, so that it takes a `retry`.
     """
 
     digest: str
     count: int = 0
     refused: tuple[int, ...] = ()
     at: float = 0.0
+    may_lock: bool = False
 
     @property
     def next_at(self) -> float | None:
         """When the value is tried again; None if that takes a `retry`."""
         if not self.count:
             return 0.0
+        if self.may_lock:
+            return None
         if not self.refused:
             delays = _FIRST_DELAY_WITHOUT_ANSWER, _LONGEST_DELAY_WITHOUT_ANSWER
             return self.at + backoff_delay(self.count, *delays)
@@ -145,6 +149,7 @@ class ContentVerdict:
             count=max(0, int(raw["tries"]["count"])),
             refused=tuple(map(int, raw["tries"]["refused"])),
             at=float(raw["tries"]["at"]),
+            may_lock=raw["tries"].get("may_lock") is True,
         )
         follows = None
         if "follows" in raw:

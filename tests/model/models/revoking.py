@@ -21,13 +21,12 @@ from bridge.cli.wait.follow import (
 )
 from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format, Rollout
-from bridge.model.configuration.probe import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck, PrecheckFailure
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.versions.outcome import Version
 from bridge.report.revocation import revocation_lines
 from bridge.report.status.table import status_json
 from bridge.report.vault_status.verdict import WaitGoal
-from bridge.servers.prechecks import PrecheckFailure
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.model.harness.runs import EITHER, step

@@ -13,7 +13,7 @@ from bridge.cli.wait.follow import closing_lines, result_as_json, with_untested_
 from bridge.decide.commands.pending_work import pending_work_of
 from bridge.evidence.histories import histories_of
 from bridge.evidence.records import RecordAuthor, records_of_outcome, with_test_of_successor
-from bridge.model.configuration.probe import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck, PrecheckFailure
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.vitals import HeartbeatRecord
 from bridge.report.http.answers import BridgeState
@@ -23,7 +23,6 @@ from bridge.report.status.one_secret import print_secret_details
 from bridge.report.status.table import print_status, status_json
 from bridge.report.vault_status.inventory import row_exit_code
 from bridge.report.vault_status.verdict import WaitGoal
-from bridge.servers.prechecks import PrecheckFailure
 from tests.model.harness.status import Status
 from tests.support.fakes.cluster import POISON
 from tests.support.one_service import NANO, OneService

@@ -26,14 +26,10 @@ LOGIN = replace(PASSWORD, user_field="USER")
 
 
 @pytest.fixture(autouse=True)
-def server_that_accepts_all(monkeypatch):
-    def run_at_once(call):
-        result = Future()
-        result.set_result(call())
-        return result
-
-    monkeypatch.setattr(prechecks, "start_in_thread", run_at_once)
-    monkeypatch.setattr(prechecks, "try_value", lambda _precheck, _fields: None)
+def every_precheck_passes(monkeypatch):
+    passed = Future()
+    passed.set_result(None)
+    monkeypatch.setattr(prechecks, "start_in_thread", lambda _try: passed)
 
 
 def advice(shop):

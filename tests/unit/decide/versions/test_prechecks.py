@@ -7,11 +7,11 @@ import pytest
 
 from bridge.apply import prechecks
 from bridge.decide.status.outcome.answer import current_outcome
+from bridge.decide.versions import controls
 from bridge.model.configuration.desired import Format
-from bridge.model.configuration.probe import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck, PrecheckFailure
 from bridge.model.reasons import Reason, State
 from bridge.operate.requests import Operator
-from bridge.servers.prechecks import PrecheckFailure
 from bridge.setup.render import current_names
 from tests.model.harness.operated import Operated, entry
 from tests.support.fakes import POISON
@@ -19,26 +19,40 @@ from tests.support.fakes.store import secrets_of
 from tests.unit.decide.aliases.stack import NAMES, Stack
 
 PRECHECK = Precheck(engine=Engine.REDIS, host="db", port=6379, user_field="", password_field="pw")
+SPOILT = "spoilt"
 
 
 class Server:
-    """Refuses the passwords that begin with `typo`, unless it is away or hangs."""
+    """Refuses a spoilt copy and the passwords that begin with `typo`, unless it is away or hangs.
+
+    Attributes:
+        tries: The new values that it was asked about, without the controls.
+        refused_in_a_row: For each of the answers, how many up to it were refusals.
+    """
 
     def __init__(self):
-        self.is_away = self.hangs = self.accepts_all = False
-        self.tries = []
+        self.is_away = self.hangs = self.accepts_all = self.trusts = False
+        self.revoked = set()
+        self.tries, self.refused_in_a_row = [], [0]
+        self._is_control = False
 
     def start(self, call):
         result = Future()
         if not self.hangs:
+            self._is_control = False
             result.set_result(call())
         return result
 
     def try_value(self, precheck, fields):
         if self.is_away:
             return PrecheckFailure("it cannot be reached", is_refusal=False)
-        self.tries.append(fields[precheck.password_field])
-        is_wrong = self.tries[-1].startswith("typo") and not self.accepts_all
+        value = fields[precheck.password_field]
+        if not self._is_control:
+            self.tries.append(value)
+        self._is_control = True
+        is_typo = value.startswith("typo") and not self.accepts_all
+        is_wrong = (is_typo or value == SPOILT or value in self.revoked) and not self.trusts
+        self.refused_in_a_row.append(self.refused_in_a_row[-1] + 1 if is_wrong else 0)
         return PrecheckFailure("db refuses it", is_refusal=True) if is_wrong else None
 
 
@@ -47,6 +61,7 @@ def server(monkeypatch):
     server = Server()
     monkeypatch.setattr(prechecks, "start_in_thread", server.start)
     monkeypatch.setattr(prechecks, "try_value", server.try_value)
+    monkeypatch.setattr(controls, "spoilt", lambda _value: SPOILT)
     return server
 
 
@@ -256,7 +271,7 @@ def test_resync_is_held_like_a_write(server):
         bench.seconds_pass(150)
         bench.restart()
     bench.settle()
-    assert (bench.held, bench.values, server.tries) == (True, ["p1"], ["typo"] * 4)
+    assert (bench.held, bench.values, server.tries) == (True, ["p1"], ["typo"])
     server.accepts_all = True
     bench.run("retry pw")
     bench.settle()
@@ -491,3 +506,50 @@ def test_a_database_holds_only_itself_once_it_accepts_the_value(server):
 def test_only_a_login_at_that_database_frees_its_clients(server, settings, is_held):
     stack = WithDatabase(**settings)
     assert set(stack.passwords[1:]) == {stack.old_password if is_held else "p2"}
+
+
+def test_no_two_refused_logins_follow_each_other(server):
+    bench = Checked()
+    bench.rotate("db", pw="typo")
+    bench.restart()
+    bench.seconds_pass(400)
+    bench.rotate("db", pw="p2")
+    assert (bench.values, bench.is_tested) == (["p2"], True)
+    assert (len(server.tries), max(server.refused_in_a_row)) == (5, 1)
+
+
+def test_a_refusal_without_a_control_is_not_repeated(server):
+    bench = Checked()
+    bench.patch("db", pw="typo")
+    bench.vault.destroy("db", 1)
+    bench.settle()
+    bench.restart()
+    bench.seconds_pass(90)
+    assert (bench.held, server.tries) == (True, ["typo"])
+
+
+def test_a_server_that_accepts_a_spoilt_copy_tests_nothing(server):
+    bench = Checked()
+    server.trusts = True
+    bench.rotate("db", pw="typo")
+    assert (bench.values, bench.is_tested) == (["typo"], False)
+
+
+def test_a_precheck_that_fails_the_value_in_use_too_blames_nothing(server):
+    bench = Checked()
+    server.revoked = {"p1", "p2"}
+    bench.rotate("db", pw="p2")
+    bench.seconds_pass(60)
+    assert (bench.held, server.tries) == (True, ["p2"])
+    assert "both it and the value in use fail" in bench.condition("pw").message
+    bench.run("approve pw")
+    bench.settle()
+    assert (bench.values, bench.is_tested) == (["p2"], False)
+
+
+def test_a_leaf_of_nested_json_is_tried(server):
+    bench = Checked(content={"format": Format.JSON})
+    bench.rotate("db", db={"pw": "d1"})
+    bench.reconfigure((replace(PRECHECK, password_field="db.pw"),))
+    bench.rotate("db", db={"pw": "d2"})
+    assert (server.tries, bench.is_tested) == (["d2"], True)
