@@ -52,10 +52,10 @@ def _check_precheck(precheck: Precheck, *, is_issued: bool) -> Finding:
     # An issued login would need a new credential, and MySQL counts a wrong one against its user.
     if is_issued or (precheck.engine == Engine.MYSQL and precheck.user):
         return Finding(Level.OK, "", f"{precheck} accepts connections")
-    return check_wrong_value(precheck)
+    return _check_wrong_value(precheck)
 
 
-def check_wrong_value(precheck: Precheck) -> Finding:
+def _check_wrong_value(precheck: Precheck) -> Finding:
     """Try a random value in each field: a precheck that accepts it tests nothing."""
     failure = try_value(precheck, {name: secrets.token_hex(16) for name in precheck.fields})
     # PostgreSQL says that a role does not exist only after it has let the client in.

@@ -11,12 +11,11 @@ from typing import Any
 
 import click
 
-from bridge.check.logins_and_probes import check_wrong_value
 from bridge.config import Configuration
 from bridge.config.prechecks import Login as PrecheckSection
 from bridge.config.prechecks import prechecks_of
+from bridge.decide.versions.controls import try_with_controls
 from bridge.model.configuration.desired import Format
-from bridge.model.reporting.findings import Level
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.swarm.view import SwarmView
@@ -145,10 +144,10 @@ def _why_precheck_is_unusable(
         (precheck,) = prechecks_of([PrecheckSection.model_validate(section)], Path(), field=None)
     except ValueError:
         return "its address is not valid"
-    if failure := try_value(precheck, fields):
+    failure = try_with_controls(precheck, fields, None, try_value)
+    if failure and not failure.is_blind:
         return f"the value in use does not pass it: {failure.message}"
-    control = check_wrong_value(precheck)
-    return None if control.level is Level.OK else control.message
+    return failure.message if failure else None
 
 
 def _paths_of_new_entries(
