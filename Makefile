@@ -112,7 +112,7 @@ WITHOUT_SERVERS := $(addprefix --ignore ,tests/integration tests/contract tests/
 TESTS ?=
 times: needs-test ## Measure the tests without servers, or the files and folders in TESTS, and record the slow ones in tests/slow.txt
 	$(BIN)/python -m pytest -p tests.times -p no:randomly -qq -rfE -n auto --dist loadfile -m "$(SHORT) and not servers" \
-		$(WITHOUT_SERVERS) --ignore tests/house $(TESTS)
+		-p no:unraisableexception $(WITHOUT_SERVERS) --ignore tests/house $(TESTS)
 
 SIMULATIONS := $(PYTEST) -n auto --ignore tests/integration --ignore tests/contract -m "$(SHORT) and simulation and not weekly"
 test-simulations: needs-test ## Run the slow tests without servers: invariants, ordinary days and unit tests; check the core's branch coverage

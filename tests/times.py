@@ -1,7 +1,7 @@
 """A plugin for pytest, which measures the tests and records the slow ones in ``slow.txt``.
 
-It counts processor time, which a busy machine hardly changes. A test is stopped as soon as it is
-known to be slow, so this run does not say whether the tests pass.
+It counts processor time, which a busy machine changes less than the time on the clock. A test is
+stopped as soon as it is known to be slow, so this run does not say whether the tests pass.
 """
 
 import os
@@ -54,8 +54,11 @@ def pytest_runtest_call(item):
     signal.setitimer(signal.ITIMER_PROF, max(_seconds_left[_test_of(item)], 0) + GRACE)
     try:
         return (yield from _measured(item))
-    except _Stopped:
-        pytest.skip("slow")
+    except BaseException:
+        # A stopped test may end with any error, such as one of its clean-up.
+        if _seconds_left[_test_of(item)] < 0:
+            pytest.skip("slow")
+        raise
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
 

@@ -75,8 +75,11 @@ _MIXED = """\
 import pytest
 
 def test_endless():
-    while True:
-        pass
+    try:
+        while True:
+            pass
+    finally:
+        raise ValueError("its clean-up fails when it is stopped")
 
 @pytest.mark.parametrize("case", range(3))
 def test_fast(case):
