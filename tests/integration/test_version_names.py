@@ -58,7 +58,12 @@ def test_every_output_has_the_names_that_the_team_knows(lab):
     assert result["may_revoke"] == ["v1"]
     freed = [(value["docker_secret"], value["version"]) for value in result["freed"]]
     assert freed == [(current, 1), (forgotten, None)]
-    assert f"Unused: {retired}, {forgotten}, {adopted}." in lab.cli("status")
+    (unused,) = re.findall(r"Unused: .*", lab.cli("status"))
+    assert re.findall(r"(?:Unused:|,) (.*?) \(replaced by version \d\)", unused) == [
+        retired,
+        forgotten,
+        adopted,
+    ]
     assert lab.status()["key"]["unused"] == [0, 1]
 
     report = lab.cli("evidence", "--report")
