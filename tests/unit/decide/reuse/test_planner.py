@@ -58,7 +58,7 @@ class Crowd(Bench):
 
     def rotate(self, *numbers):
         for number in numbers:
-            self.vault.write(f"s{number}", f"value at {self.clock()}")
+            self.vault.write(f"s{number}", f"value-{number}-at-{self.clock():.0f}")
 
     def run(self, seconds):
         """Return the most secrets that a cycle has decided for, and the number of full reads."""
