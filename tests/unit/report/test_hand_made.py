@@ -279,7 +279,7 @@ def test_the_plan_names_the_services_that_adopted_aliases_restart(is_listed):
     stack.rotate("p2")
     out = Console(file=io.StringIO(), width=200)
     print_status(stack.plan.conditions, out, stack.clock())
-    assert "Unused: password of version 1 of db." in out.file.getvalue()
+    assert "Unused: password of version 1 of db (replaced by version 2)." in out.file.getvalue()
 
 
 def test_a_recorded_variable_is_in_use_until_no_task_has_it():
