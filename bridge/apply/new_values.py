@@ -79,8 +79,8 @@ class NewValues:
         awaited = None
         for secret, write in self._untried_among(action, contained, read):
             verdict = self._swarm.verdicts.get(secret.name)
-            if verdict and verdict.follows:
-                continue  # it waits itself
+            if secret.name != action.secret and action.secret in self._awaited_by(secret.name):
+                continue
             if (verdict and verdict.identity == write) or write != self._current_write(
                 secret.source
             ):
@@ -98,17 +98,32 @@ class NewValues:
         message = f"it contains a value that the precheck of {awaited} is trying"
         return Outcome(action, Result.MOVED, message, reason=Reason.VERIFYING)
 
+    def _awaited_by(self, name: str) -> set[str]:
+        """Return the secrets for which one is held, directly or through others."""
+        awaited: set[str] = set()
+        while (verdict := self._swarm.verdicts.get(name)) and verdict.follows:
+            if (name := verdict.follows.secret) in awaited:
+                break
+            awaited.add(name)
+        return awaited
+
     def _untried_among(
         self, action: CreateSecret, contained: Contained, read: ReadVersion
     ) -> Iterator[tuple[DesiredSecret, Identity]]:
-        """Yield each other secret with a write whose prechecked value it has not mirrored."""
+        """Yield each secret with a write whose prechecked value it has not mirrored.
+
+        The action's own secret counts if this write has corrected that field, but not its copy.
+        """
         own = action.prechecks.prechecks if action.prechecks else ()
         values = {(w, f) for by_write in contained.values() for w in by_write for f in by_write[w]}
         for write, field in sorted(values):
             for secret in self._prechecked.get(write.source, ()):
                 # An equal precheck of the same write shares its tries, and gives its own verdict.
                 checks = (p for p in secret.prechecks if write != action.identity or p not in own)
-                if secret.name == action.secret or not any(field in p.fields for p in checks):
+                if not any(field in p.fields for p in checks):
+                    continue
+                is_own = secret.name == action.secret
+                if is_own and self._has_value_of(action.identity, write, field, read):
                     continue
                 newest = self._swarm.versions_of(self._desired.instance, secret.name)[0].identity
                 is_read = leaves_used(secret.content, [field])

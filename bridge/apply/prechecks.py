@@ -49,6 +49,7 @@ class _Try:
 
     Attributes:
         value: The keyed digest of the precheck's fields.
+        lock: That of the account which it logs in to.
         waiting: The secrets that have yet to take its result.
         answered: Those that have taken it, and need a new try when they ask again.
     """
@@ -58,6 +59,7 @@ class _Try:
     result: Future[PrecheckFailure | None]
     began: float
     value: bytes
+    lock: threading.Lock
     waiting: set[str] = field(default_factory=set, kw_only=True)
     answered: set[str] = field(default_factory=set, kw_only=True)
 
@@ -107,6 +109,8 @@ class Prechecker:
             return {}
         if verdict := _repeated_refusal(action, due, version.fields, read):
             return Outcome(action, Result.REFUSED, verdict.message, verdict)
+        if due.is_approved and due.may_lock:
+            return {}
         unchanged = _unchanged_fields(due, version, read)
         values, in_use = _values_as_delivered(version), _values_in_use(due, version, read)
         tries = {
@@ -145,13 +149,21 @@ class Prechecker:
             account = precheck.host, precheck.port, precheck.user or values.get(precheck.user_field)
             # Two secrets' refused logins must not follow each other either.
             lock = threading.Lock() if precheck.engine == Engine.HTTP else self._accounts[account]
+            ahead = [
+                t.result
+                for t in self._tries.values()
+                if t.lock is lock and t.identity == action.identity and not t.answered
+            ]
 
             def run() -> PrecheckFailure | None:
+                for failure in (each.result() for each in ahead if not each.exception()):
+                    if failure and failure.may_lock:
+                        return replace(failure, is_refusal=False)
                 with lock:
                     return try_with_controls(precheck, values, in_use, try_value)
 
             result = start_in_thread(run)
-            self._tries[key] = _Try(action.identity, precheck, result, self._clock(), key[-1])
+            self._tries[key] = _Try(action.identity, precheck, result, self._clock(), key[-1], lock)
         return self._tries[key]
 
     def _failure_or_earlier_refusal(self, attempt: _Try) -> PrecheckFailure | None:

@@ -25,7 +25,7 @@ def check_variables(
     if not any(p.passwords if p.name.startswith("=") else p.possible_secrets for p in parts):
         return
     secrets = resolve_without_vault(desired, view).secrets
-    known = read_known_values(secrets, parts, vault, view.as_of, only_current=True)
+    known = read_known_values(secrets, parts, vault, view, only_current=True)
     recorded = {
         (name, service, place.name)
         for name, places in view.variables.items()

@@ -62,7 +62,7 @@ def find_places(
             return {}, {}
         services, tasks = swarm.services(), swarm.tasks()
         variables = [each for service in services for each in variables_in_spec(service["Spec"])]
-        known = read_known_values(secrets, variables, vault, view.as_of)
+        known = read_known_values(secrets, variables, vault, view)
         data_folder = swarm.info().get("DockerRootDir", "/")
 
         def read_here(docker: DockerSecret) -> Iterator[Concealed]:
@@ -96,12 +96,19 @@ def _in_use_and_changed(
         readable = known.readable.get(name, set())
         if names and readable:
             readable = {place.written for place in former}
-        places = places_after_adoption(former, found.get(name, ()), readable, look)
+        again = (*found.get(name, ()), *(p for p in former if _is_same_docker_secret(p, view)))
+        places = places_after_adoption(former, again, readable, look)
         if places != list(former):
             changed[name] = places
         if used := [p for p in places if view.services_with(p) and not p.is_for_first_start]:
             in_use[name] = used
     return in_use, changed
+
+
+def _is_same_docker_secret(place: Place, view: SwarmView) -> bool:
+    """It cannot change, and this look may have had no task on this node to read it from."""
+    docker = None if place.service else view.secret_by_lower_name.get(place.name.lower())
+    return docker is not None and docker.created <= place.at
 
 
 def _other_hand_made(

@@ -19,7 +19,7 @@ from bridge.model.content.values import is_user_or_host
 from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.swarm.service import LIVE_STATES
 from bridge.model.swarm.variables import HEALTH_CHECK, SETTINGS, Place, commands_of, variables_of
-from bridge.model.swarm.view import group_by_key
+from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.text.times import parse_nanoseconds, parse_seconds
 from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Identity, Source
@@ -42,7 +42,11 @@ Json = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class KnownValue:
-    """A credential of a secret, with the time of the last write that had it; empty if none has."""
+    """A credential of a secret, with the time of the last write that had it; empty if none has.
+
+    A write after the secret's newest version counts only for a new value. It may be held, and so
+    proves no former value to be the current one.
+    """
 
     secret: str
     text: str = field(repr=False)
@@ -78,7 +82,7 @@ def read_known_values(
     secrets: Iterable[DesiredSecret],
     variables: Iterable[Variable],
     vault: Vault,
-    now: float,
+    view: SwarmView,
     *,
     only_current: bool = False,
 ) -> KnownValues:
@@ -90,8 +94,13 @@ def read_known_values(
 
     @cache
     def writes_of(source: Source) -> tuple[dict[str, dict[str, str]], bool]:
-        return _read_writes(source, vault, now, only_current=only_current)
+        return _read_writes(source, vault, view.as_of, only_current=only_current)
 
+    def is_mirrored(name: str, written: str) -> bool:
+        times = (version.identity.created for version in versions.get(name, ()))
+        return any(parse_nanoseconds(written) <= parse_nanoseconds(time) for time in times)
+
+    versions = group_by_key((version.secret, version) for version in view.versions)
     by_place = {(variable.service, variable.name): variable for variable in variables}
     values: dict[tuple[str, str], str] = {}
     readable = {}
@@ -102,7 +111,10 @@ def read_known_values(
         readable[secret.name] = {*writes, *([""] if has_all else [])}
         for written, fields in writes.items():
             for key in _credentials_of(secret, fields):
-                values.setdefault(key, written)
+                if key not in values or (
+                    is_mirrored(key[0], written) and not is_mirrored(key[0], values[key])
+                ):
+                    values[key] = written
         listed = filter(None, map(by_place.get, secret.adopt_variables))
         for variable in listed if not writes else ():
             values |= {(secret.name, text): "" for text in variable.possible_secrets}
@@ -229,7 +241,7 @@ def places_after_adoption(
     # A place with several values counts by the oldest, which comes last.
     for place in sorted(found, key=lambda p: -parse_nanoseconds(p.written) if p.written else 0):
         old = before.get((place.service, place.name), place)
-        is_same = old is not place and old.written in ("", place.written)
+        is_same = (place.service, place.name) in before and old.written in ("", place.written)
         places[place.service, place.name] = replace(
             place,
             at=old.at if is_same else look.at,

@@ -1,9 +1,11 @@
 """No task lacks a working value because somebody has revoked what an output allowed."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.model.harness.runs import in_batches, run, run_batch
-from tests.model.models.revoking import DB, KEY, Revoking
+from tests.model.models.revoking import DB, KEY, OTHER, Revoking, secret, url_with
 
 STEPS = 6
 
@@ -112,3 +114,57 @@ def test_a_recorded_place_has_the_value_until_it_is_gone_or_adopt_looks(
     model.the_legacy_stack_is_deployed(change)
     model.teardown()
     assert (first in model.revoked) == is_freed
+
+
+def test_a_typo_stays_held_in_another_field_of_the_secret_with_the_precheck():
+    model = team("json", checks=(DB,))
+    model.a_value_is_written("DB", with_url=True, is_typo=True, waits=4)
+    model.a_value_is_written("DB", with_url=False, is_typo=False, waits=120)
+    model.a_value_is_written("KEY", with_url=False, is_typo=False, waits=120)
+    assert not model.needed() & model.refused
+    model.the_url_follows()
+    assert {c.state for c in model.plan.conditions} == {"Synced"}
+
+
+def test_a_copy_waits_for_a_precheck_that_itself_waits():
+    model = team("json", checks=(KEY,))
+    entries = (*model.desired.secrets, secret("DB", checks=(DB,)))
+    model.desired = replace(model.desired, secrets=entries)
+    model.restart()
+    model.settle()
+    password, key = (model.new_value(is_typo=True) for _ in range(2))
+    model.write("app", DB=password, KEY=key, URL=url_with(key))
+    model.settle()
+    assert key not in model.needed()
+    key = model.new_value()
+    model.write("app", DB=model.new_value(), KEY=key, URL=url_with(key))
+    model.settle()
+    assert {c.state for c in model.plan.conditions} == {"Synced"}
+
+
+def test_a_held_write_of_a_former_value_frees_no_place_that_has_it():
+    model = team("template")
+    first = dict(model.current("app"))
+    model.the_other_path_follows(None)
+    model.a_legacy_service_is_adopted("Env")
+    model.a_value_is_written("DB", with_url=True, is_typo=False, waits=120)
+    model.write("app", **first | {"KEY": model.new_value()})
+    model.settle()
+    model.adopt()
+    model.settle()
+    assert first["DB"] in model.needed() - model.revoked.keys()
+
+
+def test_a_list_of_users_may_have_a_password():
+    model = team("template")
+    first = model.current("app")["DB"]
+    model.the_other_path_follows(None)
+    entries = (*model.desired.secrets, secret("SFTP_USERS", OTHER))
+    model.desired = replace(model.desired, secrets=entries)
+    model.write("other", SFTP_USERS=f"shop:{first}:1001")
+    model.restart()
+    model.settle()
+    model.mounts["java"].append("SFTP_USERS")
+    model.a_stack_is_deployed("java")
+    model.a_value_is_written("DB", with_url=True, is_typo=False, waits=120)
+    assert "SFTP_USERS of kv/other" in model.wait("app")["text"]

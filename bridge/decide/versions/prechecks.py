@@ -57,6 +57,7 @@ def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
         failure=failure,
         may_go_untested=may_go_untested,
         is_approved=may_go_untested and _is_approved(target, context),
+        may_lock=bool(own_failure and own_failure.tries and own_failure.tries.may_lock),
     )
     target = replace(target, create=replace(create, prechecks=due))
     if own_failure is None or due.may_go_untested:

@@ -36,14 +36,15 @@ _ESCAPE = re.compile(r"\\(.)")
 _ATTACHED_OPTION = re.compile(r"(?<![\w-])(-[a-zA-Z])(?=\S)")
 
 _NAME_OR_ADDRESS = re.compile(r"(hosts|users|host_?names?|user_name|pguser|pghost)$")
+_MORE_THAN_A_NAME = re.compile(r"=|:(?!\d{1,5}(?![\w@])|//(?![^\s/]{0,256}@))")
 _CREDENTIAL_NAME = re.compile(r"pass|pwd?$|secret|token|key|pin$", re.IGNORECASE)
 
 
 def is_user_or_host(name: str, text: str) -> bool:
-    """Guess that a field such as `dbUser` or `hosts.0` has no credential. It may have a URL."""
+    """Guess that a field such as `dbUser` or `hosts.0` has no credential, as `bob:s3cret` has."""
     words = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", re.sub(r"(\.\d+)+$", "", name)).lower()
     is_named_so = not may_be_a_credential(words) or bool(_NAME_OR_ADDRESS.search(words))
-    return is_named_so and not re.search(r"=|:\S*@", text)
+    return is_named_so and not _MORE_THAN_A_NAME.search(text)
 
 
 def is_named_like_credential(name: str) -> bool:

@@ -553,3 +553,25 @@ def test_a_leaf_of_nested_json_is_tried(server):
     bench.reconfigure((replace(PRECHECK, password_field="db.pw"),))
     bench.rotate("db", db={"pw": "d2"})
     assert (server.tries, bench.is_tested) == (["d2"], True)
+
+
+def test_neither_a_second_precheck_nor_an_approval_adds_to_refused_logins(server):
+    bench = Checked()
+    bench.reconfigure((PRECHECK, replace(PRECHECK, database="1")))
+    server.revoked = {"p1"}
+    bench.rotate("db", pw="typo")
+    assert bench.held
+    bench.run("approve pw")
+    bench.settle()
+    assert (bench.values, max(server.refused_in_a_row)) == (["typo"], 2)
+
+
+def test_retry_tries_a_precheck_that_was_left_out_for_its_account(server):
+    bench = Checked()
+    bench.reconfigure((PRECHECK, replace(PRECHECK, database="1")))
+    server.revoked = {"p1", "p2"}
+    bench.rotate("db", pw="p2")
+    server.revoked = {"p1"}
+    bench.run("retry pw")
+    bench.settle()
+    assert (bench.values, bench.is_tested, server.tries) == (["p2"], True, ["p2"] * 3)
