@@ -14,7 +14,6 @@ from enum import StrEnum
 from math import ceil, inf
 
 from bridge import encode
-from bridge.decide.status.outcome.joined import changes_of_write, objection_to
 from bridge.errors import Exit
 from bridge.model.advice.sentences import RENAME_FIELD
 from bridge.model.configuration.desired import Content, Format, Tree
@@ -28,6 +27,7 @@ from bridge.model.reasons import (
 )
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
+from bridge.model.versions.joined_outcome import changes_of_write, objection_to
 from bridge.model.versions.outcome import OutcomeState, Version, VersionOutcome, unfinished_state
 from bridge.report.vault_status.documents import (
     HEARTBEAT,

@@ -12,7 +12,6 @@ People revoke credentials on these answers, so any doubt means no.
 - ``writes.py`` makes an outcome of these for each write to Vault.
 - ``obstacles.py`` says what an unfinished rotation waits for.
 - ``tested.py`` says which values count as tested.
-- ``joined.py`` judges a write by its outcomes in all secrets, for the cycle and for ``wait``.
 - ``values.py`` lists the former values, each with one answer: keep, test first, or revoke.
 - ``answer.py`` has the functions that outputs call.
 """

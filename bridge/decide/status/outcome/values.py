@@ -3,7 +3,7 @@
 Say that version 2 replaces `KEY`, which nothing tests, and version 3 a prechecked `DB`. The list
 then has the `KEY` of version 1 with "test first", and the `DB` of versions 1 and 2 with "revoke".
 
-While a write has outcomes, ``joined.py`` judges its values by those, as it does for ``wait``. Once
+While a write has outcomes, ``joined_outcome.py`` judges its values by those, as for ``wait``. Once
 it is superseded, the labels of the versions keep the answer.
 """
 
@@ -12,7 +12,6 @@ from dataclasses import replace
 
 from bridge.decide.context import Context
 from bridge.decide.status.findings import SecretFindings
-from bridge.decide.status.outcome.joined import changes_of_write, doubt_about
 from bridge.decide.status.outcome.tested import ALL_FIELDS, untested_fields
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import freed_fields
@@ -27,6 +26,7 @@ from bridge.model.stored.same_content import (
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import group_by_key, working_identities
 from bridge.model.versions.former_value import Doubt, FormerValue
+from bridge.model.versions.joined_outcome import changes_of_write, doubt_about
 from bridge.model.versions.outcome import FreedValue, VersionOutcome
 from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import VersionName, display_name_of_version

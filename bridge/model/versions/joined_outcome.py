@@ -1,8 +1,7 @@
 """Joins the outcomes that one write has in several secrets, and judges the values that it replaces.
 
 Several secrets in several swarms may each read some of a path's fields. A cycle calls these rules
-with the outcomes of its own instance, and ``wait`` with those of all. So this module imports only
-the model.
+with the outcomes of its own instance, and ``wait`` with those of all.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
