@@ -7,8 +7,8 @@ from math import inf
 
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
+from bridge.model.cycle.joined_outcome import changes_of_write, doubt_about, is_tested
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
-from bridge.model.versions.joined_outcome import changes_of_write, doubt_about, is_tested
 from bridge.model.versions.outcome import FieldChanges, FreedValue, VersionOutcome
 from bridge.report.vault_status.explanation import ASK_OPERATORS, KEEP_FORMER_VALUE, UNTESTED
 from bridge.report.vault_status.field_changes import (

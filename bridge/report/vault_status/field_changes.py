@@ -3,9 +3,9 @@
 from collections.abc import Collection, Mapping, Sequence
 
 from bridge import encode
+from bridge.model.cycle.joined_outcome import with_changed_leaves
 from bridge.model.text.names import abbreviated_list
 from bridge.model.versions.former_value import Doubt
-from bridge.model.versions.joined_outcome import with_changed_leaves
 from bridge.model.versions.outcome import FieldChanges, Version
 from bridge.report.vault_status.documents import SecretStatus
 

@@ -8,9 +8,9 @@ write 2 has failed, and write 3 is done.
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from bridge.model.cycle.joined_outcome import joined_outcome
 from bridge.model.reasons import NOT_CONFIGURED, Reason, State
 from bridge.model.swarm.view import group_by_key
-from bridge.model.versions.joined_outcome import joined_outcome
 from bridge.model.versions.outcome import Version, VersionOutcome
 from bridge.report.vault_status.documents import SecretStatus
 from bridge.report.vault_status.field_changes import unfinished_bystanders

@@ -17,6 +17,7 @@ from bridge import encode
 from bridge.errors import Exit
 from bridge.model.advice.sentences import RENAME_FIELD
 from bridge.model.configuration.desired import Content, Format, Tree
+from bridge.model.cycle.joined_outcome import changes_of_write, objection_to
 from bridge.model.reasons import (
     ADVANCING,
     GONE_FROM_VAULT,
@@ -27,7 +28,6 @@ from bridge.model.reasons import (
 )
 from bridge.model.text.masking import mask_stored_text
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
-from bridge.model.versions.joined_outcome import changes_of_write, objection_to
 from bridge.model.versions.outcome import OutcomeState, Version, VersionOutcome, unfinished_state
 from bridge.report.vault_status.documents import (
     HEARTBEAT,

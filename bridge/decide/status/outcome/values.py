@@ -17,6 +17,7 @@ from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.use import freed_fields
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.findings import top_ranked
+from bridge.model.cycle.joined_outcome import changes_of_write, doubt_about
 from bridge.model.reasons import Reason
 from bridge.model.stored.same_content import (
     FreedFields,
@@ -26,7 +27,6 @@ from bridge.model.stored.same_content import (
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import group_by_key, working_identities
 from bridge.model.versions.former_value import Doubt, FormerValue
-from bridge.model.versions.joined_outcome import changes_of_write, doubt_about
 from bridge.model.versions.outcome import FreedValue, VersionOutcome
 from bridge.model.versions.source import HAND_MADE_VERSION
 from bridge.model.versions.version_name import VersionName, display_name_of_version
