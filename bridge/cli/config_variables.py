@@ -138,8 +138,8 @@ def _why_precheck_is_unusable(
             f"the bridge is not on the network {' or '.join(sorted(theirs))}:"
             " docs/how-to/database-in-the-swarm.md#2-let-the-bridge-reach-it"
         )
-    if not login.service and "." not in login.host:
-        return f"no service is called {login.host}, so the bridge may not reach it"
+    if not (login.service or login.verifies_server):
+        return f"{login.host} is no service, and only verified TLS may carry a password elsewhere"
     try:
         (precheck,) = prechecks_of([PrecheckSection.model_validate(section)], Path(), field=None)
     except ValueError:

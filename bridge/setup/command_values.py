@@ -30,6 +30,23 @@ _BEFORE_VALUE_IN_URL = re.compile(r"://[^\s\0]*\Z")
 _END_OF_VALUE = re.compile(r"""[\s\0"'@;&)]|\Z""")
 _BETWEEN_USER_AND_PASSWORD = re.compile(r"""["']?[:\s\0]["']?""")
 _LONGEST_LABEL = 200
+_PLAIN_WORD = re.compile(r"[A-Za-z][a-z]*([._/-][a-z]+)*")
+_CLIENT = re.compile(r"\b(mysql|mariadb|psql|pg_|mongo|redis-cli|valkey-cli)")
+_PASSWORD_VARIABLE = re.compile(r"\$\{?\w*(PASS|PWD)")
+
+# Narrower than _BEFORE_PASSWORD, since no known value confirms these labels.
+_BEFORE_ANY_PASSWORD = re.compile(
+    r"(?<![^\s\0])(?:"
+    r"(?i:-[\w.-]*(?:pass|password|passwd|pwd|secret|token|key|auth)|requirepass|masterauth)"
+    r"(?:=|[\s\0]+(?![\s-]))"
+    r"|(?P<short>-[ap][\s\0]+(?![\s-])|-p(?![\s\0]))"
+    r"|(?:-u|--user)[=\s\0]*[^:/@\s\0]*:"
+    r"|(?<=\0)>)"  # in an ACL of Redis
+)
+_WORD_OF_SCRIPT = re.compile(r"""(?:'[^'\0]*'|"[^"\0]*"|\\[^\0]|[^\s\0;&|)'"])*""")
+_REST_OF_WORD = re.compile(r"[^\0]*")
+_EXPANSION = re.compile(r""""?(?:\$[A-Z_][A-Z\d_]*(?![\w$-])|\$[{(]|`)""")
+_ADDRESS = re.compile(r"\d{1,5}|(\d+\.){3}\d+(:\d+)?|\d{1,5}:\d{1,5}")
 
 _SHELLS = frozenset(("sh", "ash", "bash", "dash", "ksh", "zsh"))
 _OPTION_FOR_SCRIPT = re.compile(r"-[a-z]*c[a-z]*")
@@ -71,28 +88,34 @@ class _Span:
 def _password_spans(text: str, password: str) -> Iterator[_Span]:
     """A common word such as `postgres` counts only after a label such as `--password`."""
     encoded = quote(password, safe="")
+    needs_label = not is_distinctive(password) or _PLAIN_WORD.fullmatch(password)
     for spelling in dict.fromkeys((password, encoded)):
         for match in re.finditer(re.escape(spelling), text):
             start, end = match.span()
             before = text[max(0, start - _LONGEST_LABEL) : start]
             is_labelled = _BEFORE_PASSWORD.search(before) and _END_OF_VALUE.match(text, end)
             is_whole = not (before[-1:].isalnum() or text[end : end + 1].isalnum())
-            if is_labelled or (is_whole and is_distinctive(password)):
+            if is_labelled or (is_whole and not needs_label):
                 is_encoded = spelling != password or _BEFORE_VALUE_IN_URL.search(before)
                 form = Form.IN_URL if is_encoded and spelling == encoded else Form.PASSWORD
                 yield _Span(start, end, form)
 
 
 def _user_spans(text: str, user: str, passwords: Collection[_Span]) -> Iterator[_Span]:
-    """A user's name is often that of a database too, so it needs a label or its password."""
+    """A user's name is often that of a database too, so it needs a label or its password.
+
+    It counts only in a command that logs in: `gunicorn --user app` names a user of the system.
+    """
+    if not (passwords or _CLIENT.search(text) or _PASSWORD_VARIABLE.search(text)):
+        return
     for match in re.finditer(re.escape(user), text):
         start, end = match.span()
         before = text[max(0, start - _LONGEST_LABEL) : start]
         is_labelled = _BEFORE_USER.search(before) and _END_OF_VALUE.match(text, end)
-        has_password = re.search(r"""([\s\0"'=]|://|-u)\Z""", before) and any(
+        precedes_password = re.search(r"""([\s\0"'=]|://|-u)\Z""", before) and any(
             _BETWEEN_USER_AND_PASSWORD.fullmatch(text, end, each.start) for each in passwords
         )
-        if is_labelled or has_password:
+        if is_labelled or precedes_password:
             yield _Span(start, end, Form.USER)
 
 
@@ -102,6 +125,13 @@ def forms_in(words: Sequence[str], password: str, user: str | None = None) -> se
     passwords = list(_password_spans(text, password))
     users = _user_spans(text, user, passwords) if user else ()
     return {span.form for span in (*passwords, *users)}
+
+
+def has_password(words: Sequence[str], password: str) -> bool:
+    """Return whether a command may have a password, also where no edit would replace it."""
+    text = "\0".join(words)
+    is_inside = is_distinctive(password) and (password in text or password in unquote(text))
+    return is_inside or bool(forms_in(words, password))
 
 
 def _places(text: str, values: Collection[CommandValue]) -> list[tuple[_Span, str]]:
@@ -129,8 +159,18 @@ def _password_of(value: CommandValue) -> str:
 
 
 def reading_from_files(words: Sequence[str], values: Collection[CommandValue]) -> list[str] | None:
-    """Return a command that reads these values from their files; None if none is sure to work."""
-    places = _places("\0".join(words), values)
+    """Return a command that reads these values from their files; None if none is sure to work.
+
+    A command that reads a file counts as free of its value. So it loses each copy, or none.
+    """
+    edited = _rewritten(words, _places("\0".join(words), values))
+    passwords = (_password_of(each) for each in values if each.form is not Form.USER)
+    if edited is None or any(has_password(edited, each) for each in passwords):
+        return None
+    return edited
+
+
+def _rewritten(words: Sequence[str], places: Sequence[tuple[_Span, str]]) -> list[str] | None:
     result: list[list[str]] = []  # of each word: a text, a name, a text, and so on
     start = 0
     for index, word in enumerate(words):
@@ -152,13 +192,17 @@ def reading_from_files(words: Sequence[str], values: Collection[CommandValue]) -
 
 
 def _pieces(word: str, start: int, places: Iterable[tuple[_Span, str]]) -> list[str]:
-    pieces: list[str] = []
-    done = 0
+    pieces, done = [""], 0
     for span, name in places:
         if start <= span.start < start + len(word):
-            pieces += (word[done : span.start - start], name)
+            pieces[-1] += word[done : span.start - start]
+            if name == HIDDEN:
+                pieces[-1] += HIDDEN
+            else:
+                pieces += (name, "")
             done = span.end - start
-    return [*pieces, word[done:]]
+    pieces[-1] += word[done:]
+    return pieces
 
 
 def _is_script(words: Sequence[str], index: int) -> bool:
@@ -214,14 +258,47 @@ def _quoted(pieces: Sequence[str]) -> str:
     return "".join(parts) or "''"
 
 
-def without_passwords(words: Sequence[str], known: Iterable[str]) -> list[str]:
-    """Return a command that may be printed: with ``HIDDEN`` for known and labelled passwords."""
-    labelled = (each.written for each in Variable("", "", " ".join(words)).passwords)
-    passwords = {*known, *(each for each in labelled if "$" not in each and not is_setting(each))}
+def without_passwords(
+    words: Sequence[str], known: Iterable[str], values: Collection[CommandValue] = ()
+) -> list[str]:
+    """Return a command that may be printed: with ``HIDDEN`` for known and labelled passwords.
+
+    It reads ``values`` from their files if ``reading_from_files`` can do that.
+    """
     text = "\0".join(words)
-    for password in sorted(filter(None, passwords), key=len, reverse=True):
+    places = _places(text, values) if reading_from_files(words, values) else []
+    mask = bytearray(len(text))
+    for start, end in (*_known_passwords(words, known), *_labelled_passwords(words)):
+        if not any(start < span.end and span.start < end for span, _ in places):
+            mask[start:end] = b"x" * (end - start)
+    places += ((_Span(*run.span(), Form.PASSWORD), HIDDEN) for run in re.finditer(b"x+", mask))
+    return _rewritten(words, sorted(places)) or []
+
+
+def _known_passwords(words: Sequence[str], known: Iterable[str]) -> Iterator[tuple[int, int]]:
+    text = "\0".join(words)
+    inside = (each.written for each in Variable("", "", " ".join(words)).passwords)
+    for password in filter(None, {*known, *filter(_may_be_password, inside)}):
+        yield from ((span.start, span.end) for span in _password_spans(text, password))
         if is_distinctive(password):
-            text = text.replace(password, HIDDEN)
-        for span in sorted(_password_spans(text, password), reverse=True):
-            text = text[: span.start] + HIDDEN + text[span.end :]
-    return text.split("\0") if words else []
+            yield from (match.span() for match in re.finditer(re.escape(password), text))
+
+
+def _labelled_passwords(words: Sequence[str]) -> Iterator[tuple[int, int]]:
+    text = "\0".join(words)
+    for label in _BEFORE_ANY_PASSWORD.finditer(text):
+        start = label.end()
+        is_script = _is_script(words, text.count("\0", 0, start))
+        match = (_WORD_OF_SCRIPT if is_script else _REST_OF_WORD).match(text, start)
+        value = match[0] if match else ""
+        if label["short"]:  # most are something else, as in `-p 80`, `mkdir -p tmp` and `-port=80`
+            step = re.split(r"[;&|\n]", text[:start])[-1]
+            is_word = _PLAIN_WORD.fullmatch(value.partition("=")[0]) and not _CLIENT.search(step)
+            if is_word or _ADDRESS.fullmatch(value):
+                continue
+        if value and _may_be_password(value):
+            yield start, start + len(value)
+
+
+def _may_be_password(text: str) -> bool:
+    return not (_EXPANSION.match(text) or is_setting(text.strip("'\"")))

@@ -67,9 +67,11 @@ class Prechecks:
 
 
 def _distinct(logins: Iterable[Login]) -> list[Login]:
-    """Return one login for each server and user; if possible, one that names its database."""
+    """Return one login for each server and user: with the most TLS, then with a database."""
     distinct: dict[tuple[str, str, str], Login] = {}
-    for login in sorted(logins, key=lambda login: not login.database):
+    for login in sorted(
+        logins, key=lambda e: (not e.verifies_server, not e.sslmode, not e.database)
+    ):
         if login.host not in _OWN_MACHINE:
             distinct.setdefault((login.scheme, login.service or login.host, login.user), login)
     return list(distinct.values())

@@ -10,7 +10,13 @@ from dataclasses import dataclass, field, replace
 
 from bridge.model.swarm.command_line import command_and_check_of
 from bridge.model.swarm.view import group_by_key
-from bridge.setup.command_values import CommandValue, Form, forms_in, reading_from_files
+from bridge.setup.command_values import (
+    CommandValue,
+    Form,
+    forms_in,
+    has_password,
+    reading_from_files,
+)
 from bridge.setup.credential_variables import Variable, is_distinctive
 from bridge.setup.logins import (
     Login,
@@ -20,6 +26,7 @@ from bridge.setup.logins import (
     login_in,
     service_at,
     user_variable_of,
+    with_tls_beside,
 )
 from bridge.setup.password_templates import PasswordTemplate, template_around_password, users_in
 
@@ -92,7 +99,9 @@ class Credential:
             ("command", "health check"), command_and_check_of(spec), strict=True
         ):
             edited = reading_from_files(words, values)
-            if edited is None or any(forms_in(edited, each) for each in {self.password, *inside}):
+            if edited is None or any(
+                has_password(edited, each) for each in {self.password, *inside}
+            ):
                 return f"{spec['Name']} has its value in its {where}, where no edit can replace it"
         return None
 
@@ -128,14 +137,15 @@ class CredentialFinder:
         by_service = group_by_key((variable.service, variable) for variable in self.variables)
         # An id such as S3_ACCESS_KEY is named like a credential too.
         users = {each: self._users_to_move(each, by_service[each.service]) for each in taken}
-        ids = set[Variable]().union(*users.values())
+        ids = _with_one_password(users)
         credentials = self._by_password([each for each in taken if each not in ids])
         for credential in credentials:
             same = (each for each in copies if each.value == credential.password)
             credential.database = next(same, None)
             for variable in credential.plain:
                 others = by_service[variable.service]
-                credential.users = list(dict.fromkeys((*credential.users, *users[variable])))
+                own = (user for user in users[variable] if user in ids)
+                credential.users = list(dict.fromkeys((*credential.users, *own)))
                 self._add_login(credential, variable, login_beside(variable, others))
             for variable, template in credential.templates.items():
                 login = replace(login_in(template.text), user=next(iter(users_in(variable)), ""))
@@ -188,4 +198,11 @@ class CredentialFinder:
         host = login.host or (credential.database.service if credential.database else "")
         if spec := service_at(host, self.services[variable.service], self.services.values()):
             login = at_service(login, spec)
-        credential.logins[variable] = login
+        others = (each for each in self.variables if each.service == variable.service)
+        credential.logins[variable] = with_tls_beside(login, variable, others)
+
+
+def _with_one_password(users: Mapping[Variable, Sequence[Variable]]) -> set[Variable]:
+    """A variable reads one file, so an id beside two secrets can follow neither."""
+    passwords = group_by_key((user, each.value) for each in users for user in users[each])
+    return {user for user, values in passwords.items() if len(set(values)) == 1}

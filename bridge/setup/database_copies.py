@@ -15,7 +15,7 @@ from bridge.model.swarm.command_line import (
 from bridge.model.swarm.restart_risks import restart_risks_of
 from bridge.model.swarm.service import Reference, mount_path_of
 from bridge.model.swarm.variables import variables_of
-from bridge.setup.command_values import forms_in
+from bridge.setup.command_values import has_password
 from bridge.setup.credential_variables import Variable
 
 Spec = Mapping[str, Any]
@@ -24,11 +24,18 @@ _FOR_FIRST_START = re.compile(
     r"(?!.*(REPLICA|MASTER|BACKUP|GALERA))"
     r"(POSTGRES(QL)?|MYSQL|MARIADB|MONGO(DB)?|MSSQL|SA|(DOCKER_)?INFLUXDB)_(\w+_)?(PASSWORD|TOKEN)"
 )
-_FOR_CLIENTS = {"PGPASSWORD": "psql", "MYSQL_PWD": "mysql|mariadb"}
-"""Variables that only these programs read, as in `docker exec`."""
-
 _NEEDS_NO_LOGIN = re.compile(r"\b(mysqladmin|mariadb-admin)\b[^|;&]*\bping\b[^|;&]*")
 """It exits with 0 when its login is refused, since the server has answered."""
+
+_STEP_WITHOUT_LOGIN = re.compile(
+    r"\s*(/bin/sh -c |(/bin/)?(ba)?sh -c )*(/usr(/local)?/bin/)?"
+    r"($|(pg_isready|(mysqladmin|mariadb-admin) .*\bping|mongo(sh)? .*\bping|influx ping"
+    r"|curl|wget|nc|grep|exit|true)\b|healthcheck\.sh --)"
+)
+"""A step of a health check that reads only the variables that it names. A script may read any.
+
+MariaDB's own `healthcheck.sh` has a user of its own. Bitnami's takes no options, and is root.
+"""
 
 
 def is_database(spec: Spec) -> bool:
@@ -59,17 +66,18 @@ def without_pings(health_check: str) -> str:
 
 def why_database_needs(variable: Variable, spec: Spec) -> str | None:
     """Return why a database reads a variable after its first start; None if it does not."""
-    if not (_FOR_FIRST_START.fullmatch(variable.name) or variable.name in _FOR_CLIENTS):
+    risks = restart_risks_of(without_export_script(spec))
+    # A backup may mount the data folder too, and logs in with variables of the same names.
+    if not (risks.has_database_image and _FOR_FIRST_START.fullmatch(variable.name)):
         return "may read it at each start"
-    if not restart_risks_of(without_export_script(spec)).keeps_database:
+    if not risks.keeps_database:
         return "has no volume for its data, so that each start sets this password again"
     command, check = map(" ".join, command_and_check_of(spec))
     for where, text in (("health check", without_pings(check)), ("command", command)):
-        reader = rf"\$\{{?{variable.name}\b"
-        if variable.name in _FOR_CLIENTS:
-            reader += rf"|\b({_FOR_CLIENTS[variable.name]})(\s|$)"
-        if re.search(reader, text) or forms_in([text], variable.value):
+        if re.search(rf"\$\{{?{variable.name}\b", text) or has_password([text], variable.value):
             return f"logs in with it in its {where}"
+    if not all(map(_STEP_WITHOUT_LOGIN.match, re.split(r"[|;\n`]|(?<!>)&|\$\(", check))):
+        return "may log in with it in its health check"
     return None
 
 

@@ -32,6 +32,11 @@ _SCHEMES = {
 }
 """For each scheme of a precheck, the schemes, images, ports and names that stand for it."""
 
+_TLS_SETTING = re.compile(r"(?i)(?:ssl|tls)[\w .-]*=([^;& ]*)")
+_NO_TLS = re.compile(r"(?i)|0|false|no|none|off|allow|disabled?|prefer(red)?")
+_SSLMODES = ("", "require", "verify-full")
+"""From the weakest, a precheck's default, to the strongest."""
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Login:
@@ -39,6 +44,7 @@ class Login:
 
     Attributes:
         scheme: That of a precheck, or else that of its URL.
+        sslmode: One of ``_SSLMODES``, also for Redis.
         service: The name of the service that ``host`` stands for.
     """
 
@@ -55,6 +61,15 @@ class Login:
         """Its host and port. Another stack on the bridge's networks may have a `db` too."""
         return ":".join(filter(None, (self.service or self.host, self.port)))
 
+    @property
+    def verifies_server(self) -> bool:
+        """Whether its precheck sends a password only to a server with a valid certificate."""
+        return self._precheck_scheme == "rediss" or self.sslmode == "verify-full"
+
+    @property
+    def _precheck_scheme(self) -> str:
+        return "rediss" if self.scheme == "redis" and self.sslmode else self.scheme
+
     def precheck(self, user_field: str | None, password_field: str) -> dict[str, str] | None:
         """Return the section of a precheck; None if too little is known for one.
 
@@ -66,11 +81,11 @@ class Login:
             return None
         user = f"{quote(self.user, safe='')}@" if self.user and not user_field else ""
         database = f"/{self.database}" if is_sql and self.database else ""
-        section = {"url": f"{self.scheme}://{user}{self.address}{database}"}
+        section = {"url": f"{self._precheck_scheme}://{user}{self.address}{database}"}
         if user_field and not (is_sql and user_field == "username"):
             section["user_field"] = user_field
-        if is_sql and self.sslmode in ("disable", "require", "verify-ca", "verify-full"):
-            section["sslmode"] = self.sslmode.replace("verify-ca", "verify-full")
+        if is_sql and self.sslmode:
+            section["sslmode"] = self.sslmode
         return section | {"password_field": password_field}
 
 
@@ -101,7 +116,7 @@ def user_variable_of(password: Variable, others: Sequence[Variable]) -> Variable
 def login_in(address: str) -> Login:
     """Return the server in a URL, a DSN, or `HOST:PORT`."""
     settings = {key.strip().lower(): value for key, value in _SETTING.findall(address)}
-    sslmode = settings.get("sslmode", "")
+    sslmode = _sslmode_for(_TLS_SETTING.findall(address))
     if match := _ADDRESS.fullmatch(address):
         parts = match.groupdict("")
         named = parts["scheme"] or parts["go"]
@@ -139,6 +154,25 @@ def login_beside(password: Variable, others: Sequence[Variable]) -> Login:
         port=port,
         database=login.database or value_of(_DATABASES, r"[\w.-]+"),
     )
+
+
+def with_tls_beside(login: Login, holder: Variable, others: Iterable[Variable]) -> Login:
+    """Return a login with no less TLS than variables such as `REDIS_TLS` or `PGSSLMODE` ask for."""
+    own = re.sub(r"(?:password|passwd|pass|pwd|url|uri|dsn)$", "", _plain(holder.name))
+    kind = "redis|valkey" if "redis" in login.scheme else "^pg|postg|sql|maria|db|database"
+    name = re.compile(rf"(?:{kind}|^{own or '(?=ssl|tls)'}).*(?:ssl|tls)")
+    values = (each.value for each in others if name.search(_plain(each.name)))
+    return replace(login, sslmode=_sslmode_for((login.sslmode, *values)))
+
+
+def _sslmode_for(settings: Iterable[str]) -> str:
+    """Each driver has its own words, so an unknown one counts as the strongest."""
+    modes = (
+        "require" if value.lower() in ("require", "required") else "verify-full"
+        for value in settings
+        if not _NO_TLS.fullmatch(value)
+    )
+    return max(modes, key=_SSLMODES.index, default="")
 
 
 def _scheme_of(text: str) -> str:

@@ -110,7 +110,7 @@ class ServiceToEdit:
         is_wrapped = len(edited) != len(words) or edited[:2] != words[:2]
         cut = 2 if is_wrapped and edited[:2] == [SHELL, "-c"] else len(start)
         has_new_command = edited[cut:] != (self.container.get("Args") or [])
-        printed = without_passwords(edited, self.hidden)
+        printed = without_passwords(words, self.hidden, self.values)
         entrypoint = self._wrapped(exported, printed[:cut])
         if not self.variables and edited[:cut] == start:
             entrypoint = []
@@ -122,7 +122,7 @@ class ServiceToEdit:
         edited = self._edited(words)
         if not words or (not self.variables and edited == words):
             return []
-        return self._wrapped(exported, without_passwords(edited, self.hidden))
+        return self._wrapped(exported, without_passwords(words, self.hidden, self.values))
 
     def _edited(self, words: list[str]) -> list[str]:
         """`adopt` names a value that stays in a command, and it then counts as in use."""
@@ -175,7 +175,7 @@ def _comments_on_commands(service: ServiceToEdit) -> Iterator[str]:
         keys = ", ".join(f"`{key}`" for key in commands.from_image)
         yield f"# Copied from the image, so change it here when a new image does: {keys}"
     if HIDDEN in " ".join((*commands.entrypoint, *commands.command, *commands.health_check)):
-        yield f"# For {HIDDEN}, put what the service has there now. It may be a credential."
+        yield f"# {HIDDEN} may be a credential: put what is there now, and quote it in a script."
 
 
 def _comments_on_harms(harms: Sequence[Harm]) -> Iterator[str]:

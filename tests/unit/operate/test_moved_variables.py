@@ -41,7 +41,7 @@ def with_database(name="POSTGRES_PASSWORD", **container):
 
     def change(spec):
         mount = {"Type": "bind", "Source": "/srv/db", "Target": "/var/lib/postgresql/data"}
-        spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = [mount]
+        spec["TaskTemplate"]["ContainerSpec"] |= {"Image": "postgres", "Mounts": [mount]}
         spec["TaskTemplate"]["ContainerSpec"] |= {"Env": [f"{name}=p1"], **container}
 
     stack.swarm.edit(service_id, change)
@@ -88,6 +88,26 @@ def test_a_copy_that_the_database_reads_again_keeps_the_value_in_use(name, conta
     stack = with_database(name, **container)
     stack.rotate("p2")
     assert last_lines_of_wait(stack) is None
+
+
+@pytest.mark.parametrize(
+    ("name", "container", "is_copy"),
+    [
+        ("MYSQL_PASSWORD", {}, True),
+        ("MYSQL_PASSWORD", check("healthcheck.sh --connect --innodb_initialized"), True),
+        ("MYSQL_PASSWORD", check("mysqladmin ping -h localhost 2>&1 || exit 1"), True),
+        ("MYSQL_PASSWORD", {"Image": "acme/xtrabackup-cron"}, False),
+        ("MYSQL_PASSWORD", check("/opt/bitnami/scripts/mariadb/healthcheck.sh"), False),
+        ("MYSQL_PASSWORD", check("mysqladmin ping && /login.sh"), False),
+        ("MYSQL_PWD", check("mysqladmin status"), False),
+        ("PGPASSWORD", {"Args": ["sh", "-c", "pg_basebackup -h primary; exec postgres"]}, False),
+    ],
+)
+def test_only_a_server_with_no_other_reader_has_a_first_start_copy(name, container, is_copy):
+    mount = {"Type": "volume", "Source": "db", "Target": "/var/lib/mysql"}
+    container = {"Image": "mariadb:local", "Mounts": [mount]} | container
+    spec = {"Name": "db", "TaskTemplate": {"ContainerSpec": container}}
+    assert place_of(Variable("db", name, "canary-1"), spec).is_for_first_start is is_copy
 
 
 def test_a_ping_needs_no_working_password():

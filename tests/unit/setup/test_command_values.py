@@ -87,6 +87,19 @@ def test_a_value_inside_other_code_is_refused(words):
     assert reading_from_files(words, VALUES) is None
 
 
+def test_a_command_that_would_keep_a_copy_reads_no_file():
+    """Its place counts as gone once it reads the file."""
+    words = ["sh", "-c", "ldapsearch -wcanary-1 && exec app --password canary-1"]
+    assert reading_from_files(words, VALUES) is None
+
+
+def test_a_user_is_replaced_only_in_a_login():
+    words = ["gunicorn", "--user", "shop", "shop:wsgi"]
+    assert reading_from_files(words, VALUES) == words
+    for script in ("mariadb-dump -h db -ushop shop", "app --user shop --password $DB_PASSWORD"):
+        assert '"${WHO}"' in reading_from_files(["sh", "-c", script], VALUES)[2]
+
+
 def test_a_common_word_counts_only_after_a_label():
     assert not forms_in(["pg_isready", "-h", "postgres", "postgres://db"], "postgres")
     assert forms_in(["redis-server", "--requirepass", "redis"], "redis") == {Form.PASSWORD}

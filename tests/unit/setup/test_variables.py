@@ -9,14 +9,15 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from bridge.cli import cli
+from bridge.cli import cli, config_variables
+from bridge.cli.config_variables import _why_precheck_is_unusable
 from bridge.decide.services.restart_harm import LOSES_DATABASE, STARTS_FIRST, STOPS_SLOWLY
 from bridge.model.configuration.desired import Content, Format
 from bridge.model.content.payload import render
 from bridge.operate.variables import KnownValue, KnownValues
 from bridge.setup.command_values import CommandValue, Form
 from bridge.setup.credential_variables import Variable
-from bridge.setup.logins import service_at
+from bridge.setup.logins import Login, service_at
 from bridge.setup.stack_edit import EXPORT_SCRIPT, ServiceToEdit, describe_edits
 
 
@@ -187,6 +188,24 @@ def test_a_value_in_a_command_moves_with_its_variable():
             {"URL": "rediss://u:canary2@r.test/1"},
             {"url": "rediss://r.test", "user_field": "username"},
         ),
+        (
+            {"REDIS_HOST": "r.test", "REDIS_PASSWORD": "canary2", "REDIS_TLS": "true"},
+            "rediss://r.test",
+        ),
+        ({"URL": "redis://:canary2@r.test/0?ssl=true"}, "rediss://r.test"),
+        ({"URL": "redis://:canary2@r.test", "REDIS_TLS": "0", "SMTP_TLS": "1"}, "redis://r.test"),
+        (
+            {"URL": "postgres://u:canary2@pg.test", "PGSSLMODE": "verify-full"},
+            {"url": "postgresql://pg.test", "sslmode": "verify-full"},
+        ),
+        (
+            {"URL": "mysql://u:canary2@my.test?sslMode=VERIFY_IDENTITY"},
+            {"url": "mysql://my.test", "sslmode": "verify-full"},
+        ),
+        (
+            {"DSN": "u:canary2@tcp(my.test:3306)/x?tls=true"},
+            {"url": "mysql://my.test:3306/x", "sslmode": "verify-full"},
+        ),
         ({"URL": "amqp://u:canary2@db"}, None),
         ({"URL": "postgres://u:canary2@localhost/x"}, None),
     ],
@@ -198,6 +217,41 @@ def test_from_a_file_the_precheck_is_a_comment(variables, precheck):
     assert not any("precheck" in entry for entry in yaml.safe_load(text)["secrets"].values())
     entry, *_ = yaml.safe_load(text.replace("# precheck", "precheck"))["secrets"].values()
     assert entry.get("precheck") == precheck
+
+
+@pytest.mark.parametrize(
+    ("keys", "is_tried"),
+    [
+        ({"scheme": "redis"}, False),
+        ({"scheme": "mysql", "sslmode": "require"}, False),
+        ({"scheme": "mysql", "sslmode": "verify-full"}, True),
+        ({"scheme": "rediss"}, True),
+        ({"scheme": "redis", "service": "shop_cache"}, True),
+    ],
+)
+def test_outside_the_swarm_only_a_verified_server_gets_a_login(keys, is_tried, monkeypatch):
+    tried = []
+    monkeypatch.setattr(config_variables, "try_with_controls", lambda *given: tried.append(given))
+    login = Login(host="db.test", user="shop", **keys)
+    section = login.precheck(None, "password")
+    why = _why_precheck_is_unusable({}, login, section, {"password": "canary"})
+    assert (bool(tried), why is None) == (is_tried, is_tried)
+
+
+@pytest.mark.parametrize(
+    ("password", "command"),
+    [("canary-1", "ldapsearch -wcanary-1"), ("homeassistant", "python -m homeassistant")],
+)
+def test_a_value_that_may_be_something_else_in_a_command_does_not_move(password, command):
+    entries, notes = convert({"web": {"command": command, "environment": {"PASSWORD": password}}})
+    assert not entries
+    assert "is left, since shop_web has its value in its command" in notes
+
+
+def test_an_id_beside_two_secrets_stays():
+    variables = {"APP_ID": "12345678901", "APP_SECRET": "canary-1", "APP_SECRET_KEY": "canary-2"}
+    entries, _ = convert({"web": {"environment": variables}})
+    assert list(entries) == ["shop_app_secret", "shop_app_secret_key"]
 
 
 def test_the_db_of_another_stack_is_the_server_only_on_a_shared_network():
@@ -341,6 +395,28 @@ def edit_for(container, image, **more):
 def test_the_edit_starts_what_ran_before(container, entrypoint, command):
     image = {"Entrypoint": ["/init"], "Cmd": ["serve", "$PORT"]}
     assert edit_for(container, image) == (entrypoint, command, None)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["redis-server", "--requirepass", "canary-1", "--masterauth", "s3cret", ">s3cret"],
+        ["sh", "-c", "mysqldump -uroot -pRoot-s3cret x; run canary-1; curl -u bob:s3cret http://x"],
+        ["sh", "-c", "run canary-1 --password 'a s3cret'; mysql -psecret"],
+        ["run", "canary-1", "it's-s3cret", "--db-password=pa$$s3cret", "--token", "a s3cret"],
+    ],
+)
+def test_the_edit_shows_no_other_password(words):
+    values = [CommandValue("KEY", "canary-1", Form.PASSWORD)]
+    edit = str(edit_for({"Args": words}, {}, values=values, hidden={"canary-1", "it's-s3cret"}))
+    assert "$${KEY}" in edit
+    assert not any(text in edit for text in ("canary", "s3cret", "psecret"))
+
+
+def test_the_edit_shows_what_is_no_password():
+    script = 'mkdir -p tmp/pids; serve -p 3000 -a 0.0.0.0 -port=80 --no-auth -v -u "$U:$P" --key /k'
+    command = edit_for({}, {"Cmd": ["sh", "-c", script]})[1]
+    assert command[2] == script.replace("$", "$$")
 
 
 def test_a_health_check_gets_the_variables_unless_it_is_disabled():
