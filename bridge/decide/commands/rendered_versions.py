@@ -10,6 +10,7 @@ A key gets no version if the deploy would then cost data, or a cluster's majorit
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from bridge.decide.commands.deploy_harm import would_deploy_do_harm
 from bridge.decide.context import Context
 from bridge.decide.cycle import decide_with_steps
 from bridge.decide.inputs.inferred import infer_vault_view
@@ -17,8 +18,7 @@ from bridge.decide.rollout.binding.bindings import Binding
 from bridge.decide.rollout.service import ServiceRollout
 from bridge.decide.rollout.situations.harmful_restart import is_restart_held
 from bridge.decide.rollout.units import unit_of
-from bridge.decide.services.clusters import members_lost_together, siblings_of
-from bridge.decide.services.restart_harm import harms_to_data, would_lose_data
+from bridge.decide.services.clusters import siblings_of
 from bridge.decide.versions.databases import databases_against_deploy_of
 from bridge.decide.versions.pairs import would_break_pair
 from bridge.decide.versions.target import SecretTarget
@@ -178,7 +178,4 @@ def _would_do_harm(
 ) -> bool:
     changed = [r for r in rollouts if r.bindings[version.secret].current not in (version, None)]
     restarted = [rollout.service for rollout in changed if rollout.health.running]
-    harms = (harms_to_data(service, context.desired, context.swarm) for service in restarted)
-    return any(map(would_lose_data, harms)) or bool(
-        members_lost_together(restarted, context.desired, context.swarm)
-    )
+    return would_deploy_do_harm(restarted, context.desired, context.swarm)

@@ -7,11 +7,12 @@ fail because another secret is held. A name may also be that of a file or an ali
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
+from bridge.decide.commands.deploy_harm import would_deploy_do_harm
 from bridge.decide.credentials.revoke import MAX_WAIT_FOR_EXPIRY
 from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.inputs.trees import expand_trees, is_about_empty_tree
-from bridge.decide.services.clusters import is_due_back_on_alias, members_lost_together
+from bridge.decide.services.clusters import is_due_back_on_alias
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.cycle.actions import CreateSecret, affected_names
 from bridge.model.cycle.conditions import Condition
@@ -130,7 +131,7 @@ class SecretSelection:
 
         Pipelines run `sync NAME` before a deploy, and that deploy may be the cure. A fault in Vault
         or in the value stays, since no deploy mends it. So does any hold while that deploy would
-        take a cluster's majority away, by returning its members to the alias.
+        lose data or a cluster's majority, by returning services to the alias.
         """
         desired = resolve_without_vault(self.desired, swarm)
         # A name that is not known yet may be that of a new field, which has no alias.
@@ -175,7 +176,7 @@ def _are_aliases_safe_to_deploy(secret: DesiredSecret, desired: Desired, swarm: 
     users = (s for version in versions for s in swarm.services_by_secret.get(version.id, ()))
     off_alias = (s for s in users if s.docker_ids.isdisjoint(alias.id for alias in aliases))
     returning = [service for service in off_alias if is_due_back_on_alias(service, versions)]
-    return not members_lost_together(returning, desired, swarm)
+    return not would_deploy_do_harm(returning, desired, swarm)
 
 
 def _has_rollout_in_progress(plan: Plan, conditions: Collection[Condition]) -> bool:

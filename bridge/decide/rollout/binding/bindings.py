@@ -26,6 +26,7 @@ from bridge.decide.rollout.binding.rollback import (
 from bridge.decide.services.clusters import is_due_back_on_alias, must_return_to_alias
 from bridge.decide.services.files import ServiceFiles, file_conflict_hold, service_files_of
 from bridge.decide.services.outage import should_retry_as_repair
+from bridge.decide.services.restart_harm import harms_to_data, would_lose_data
 from bridge.decide.versions.databases import databases_against_deploy_of
 from bridge.decide.versions.pairs import would_break_pair
 from bridge.decide.versions.target import SecretTarget, needs_recreating
@@ -453,7 +454,9 @@ def _with_return_to_alias(binding: Binding, context: Context) -> Binding:
         is_due_back_on_alias(service, target.all_versions) and _is_at_rest_on(binding, current)
     ):
         return binding
-    if not must_return_to_alias(service, context.desired, context.swarm):
+    # If a node has come back since it left, the return stays due, and its hold names the cure.
+    may_lose_data = would_lose_data(harms_to_data(service, context.desired, context.swarm))
+    if not (may_lose_data or must_return_to_alias(service, context.desired, context.swarm)):
         return binding  # its spec or the configuration has changed since it left
     aliases = {
         alias.file: StoredFile(alias.id, alias.name)
