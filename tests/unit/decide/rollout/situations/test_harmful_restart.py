@@ -282,9 +282,21 @@ def test_restart_safe_takes_a_service_out_of_the_turns(name):
     assert rolled(decide(cluster_world(None), services=rules)) == {"srv": "db_v2"}
 
 
-def test_a_rollback_waits_for_no_missing_member():
-    state = cluster_world(NO_NODE, on="db_v2", labels=OPEN | failure())
-    assert rolled(decide(state)) == {"srv": "db_v1"}
+def test_the_rollback_of_a_member_that_is_up_waits_for_a_missing_member():
+    assert not rolled(decide(cluster_world(NO_NODE, on="db_v2", labels=OPEN | failure())))
+
+
+def test_members_that_each_fail_in_one_slot_do_not_hold_each_others_rollback():
+    services = [service_of(name, "db_v2", desired_tasks=2, **MEMBER) for name in ("srv", "other")]
+    crashed = {"slot": 2, "state": "failed", "desired_state": "shutdown"}
+    tasks = [task_of(service, "db_v2", slot=1) for service in services]
+    tasks += [
+        task_of(service, "db_v2", number=n, created=NOW - n, **crashed)
+        for service in services
+        for n in range(2, 7)
+    ]
+    secrets = [FIRST, secret_of(2, labels=OPEN | failure())]
+    assert rolled(decide(world_of(document(2), secrets, services, tasks))).get("srv") == "db_v1"
 
 
 @pytest.mark.parametrize(("age", "passes"), [(4100, False), (5990, True)])
