@@ -106,6 +106,47 @@ def test_a_service_that_a_drain_kept_in_place_is_not_moved_by_the_next_deploy():
     assert not stack.services_without("p2")
 
 
+def test_a_service_is_held_if_a_node_comes_back_before_its_return_to_the_alias():
+    stack = StatefulStack("store", takes=dict.fromkeys(MEMBERS, ()))
+    (free,) = {"n4", "n5"} - {task["NodeID"] for task in stack.judge.running()}
+    stack.swarm.drain(free)
+    stack.write("p2")
+    while stack.services_without("p2"):
+        stack.seconds_pass(1)
+    stack.seconds_pass(2)
+    stack.swarm.node_up(free)
+    stack.seconds_pass(60, rest=8)
+    assert not stack.deploy()
+    assert stack.holds().keys() == {"store"}
+    end_with_cures(stack, "p2")
+
+
+def test_a_rollback_stops_no_member_while_the_node_of_another_is_drained():
+    stack = StatefulStack(takes=dict.fromkeys(MEMBERS, ("password",)))
+    rotate(stack, "p2")
+    stack.drain(3)
+    stack.seconds_pass(10)
+    run_command(stack, "rollback password")
+    stack.seconds_pass(60, rest=8)
+    assert {"m1", "m2"} <= stack.holds().keys()
+    stack.follow_cures()
+    stack.seconds_pass(200, rest=8)
+    assert not stack.services_without("p1")
+
+
+@pytest.mark.parametrize("is_drained", [False, True])
+def test_a_member_that_fails_on_a_version_is_rolled_back(is_drained):
+    stack = StatefulStack(takes=dict.fromkeys(MEMBERS, ("password",)))
+    stack.write(POISON)
+    while not stack.services_without("p1"):
+        stack.seconds_pass(1)
+    if is_drained:
+        stack.judge = None  # the drain itself takes the majority
+        stack.swarm.drain(f"n{max(set(MEMBERS) - stack.services_without('p1'))[1]}")
+    stack.seconds_pass(200, rest=8)
+    assert not stack.services_without("p1")
+
+
 def test_an_approval_lasts_until_the_members_are_back_on_the_alias():
     stack = StatefulStack()
     stack.judge.tolerant.update(MEMBERS)

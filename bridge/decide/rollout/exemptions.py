@@ -153,9 +153,9 @@ EXEMPTIONS: Mapping[Gate, _GateExemptions] = {
         Urgency.ENDED: _is_always_exempt,
         Urgency.LEAKED: _is_always_exempt,
     },
+    # Even a rollback would stop a member that has a vote.
     Gate.MISSING_MEMBER: {
         **_OUTAGE,
-        **_ROLLBACK,
         **_EXPIRING,
         **_REPAIRS,
         **_LOST_FILES,

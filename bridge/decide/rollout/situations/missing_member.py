@@ -19,6 +19,8 @@ def hold_while_member_is_missing(rollout: Assessment, binding: Binding) -> Hold 
         return None
     if not rollout.health.running or rollout.health.fails_in_every_slot:
         return None  # it has no vote to lose
+    if binding.is_rollback and rollout.health.has_failing_slot:
+        return None  # two members that fail on one version would wait for each other
     siblings = siblings_of(service, context.desired, context.swarm)
     missing = next((sibling for sibling in siblings if is_missing(sibling, context)), None)
     if missing is None and _has_replica_without_node(rollout):
