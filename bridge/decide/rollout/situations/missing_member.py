@@ -17,10 +17,8 @@ def hold_while_member_is_missing(rollout: Assessment, binding: Binding) -> Hold 
     service, context = rollout.service, rollout.context
     if not may_be_member(service, context.desired, context.swarm):
         return None
-    if not rollout.health.running or rollout.health.fails_in_every_slot:
-        return None  # it has no vote to lose
-    if binding.is_rollback and rollout.health.has_failing_slot:
-        return None  # two members that fail on one version would wait for each other
+    if _is_failing_itself(rollout, binding):
+        return None
     siblings = siblings_of(service, context.desired, context.swarm)
     missing = next((sibling for sibling in siblings if is_missing(sibling, context)), None)
     if missing is None and _has_replica_without_node(rollout):
@@ -37,6 +35,13 @@ def hold_while_member_is_missing(rollout: Assessment, binding: Binding) -> Hold 
             until = _when_member_counts_as_missing(sibling, context)
             return binding.make_hold(Reason.WAITING_FOR_TURN, message, waits=True, until=until)
     return None
+
+
+def _is_failing_itself(rollout: Assessment, binding: Binding) -> bool:
+    if not rollout.health.running or rollout.health.fails_in_every_slot:
+        return True  # it has no vote to lose
+    # Two members that fail on one version would otherwise hold each other's rollback.
+    return binding.is_rollback and rollout.health.has_failing_slot
 
 
 def is_missing(member: Service, context: Context) -> bool:
