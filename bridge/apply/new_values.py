@@ -8,7 +8,7 @@ Another path counts while its latest write is unfinished. A copy that is written
 itself is known to nobody as a copy, and goes out.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
@@ -122,23 +122,22 @@ class NewValues:
                 checks = (p for p in secret.prechecks if write != action.identity or p not in own)
                 if not any(field in p.fields for p in checks):
                     continue
-                is_own = secret.name == action.secret
-                if is_own and self._has_value_of(action.identity, write, field, read):
-                    continue
                 newest = self._swarm.versions_of(self._desired.instance, secret.name)[0].identity
+                tried = (newest, action.identity) if secret.name == action.secret else (newest,)
                 is_read = leaves_used(secret.content, [field])
-                if is_read and not self._has_value_of(newest, write, field, read):
+                if is_read and not self._has_value_of(tried, write, field, read):
                     yield secret, write
 
     def _has_value_of(
-        self, mirrored: Identity, write: Identity, field: str, read: ReadVersion
+        self, versions: Collection[Identity], write: Identity, field: str, read: ReadVersion
     ) -> bool:
-        if mirrored == write:
-            return True
-        known = self._read(mirrored, read)
-        if known is None:
-            return write < mirrored  # without a comparison, a later version lets the value pass
-        return known.get(field) == (self._digests.known(write) or {}).get(field)
+        def has_it(version: Identity) -> bool:
+            known = self._read(version, read)
+            if known is None:
+                return write < version  # without a comparison, a later version lets the value pass
+            return known.get(field) == (self._digests.known(write) or {}).get(field)
+
+        return write in versions or any(map(has_it, versions))
 
     @cached_property
     def _prechecked(self) -> Mapping[Source, tuple[DesiredSecret, ...]]:

@@ -59,7 +59,7 @@ class _Try:
     result: Future[PrecheckFailure | None]
     began: float
     value: bytes
-    lock: threading.Lock
+    lock: threading.Lock = field(kw_only=True)
     waiting: set[str] = field(default_factory=set, kw_only=True)
     answered: set[str] = field(default_factory=set, kw_only=True)
 
@@ -109,8 +109,6 @@ class Prechecker:
             return {}
         if verdict := _repeated_refusal(action, due, version.fields, read):
             return Outcome(action, Result.REFUSED, verdict.message, verdict)
-        if due.is_approved and due.may_lock:
-            return {}
         unchanged = _unchanged_fields(due, version, read)
         values, in_use = _values_as_delivered(version), _values_in_use(due, version, read)
         tries = {
@@ -163,7 +161,9 @@ class Prechecker:
                     return try_with_controls(precheck, values, in_use, try_value)
 
             result = start_in_thread(run)
-            self._tries[key] = _Try(action.identity, precheck, result, self._clock(), key[-1], lock)
+            self._tries[key] = _Try(
+                action.identity, precheck, result, self._clock(), key[-1], lock=lock
+            )
         return self._tries[key]
 
     def _failure_or_earlier_refusal(self, attempt: _Try) -> PrecheckFailure | None:

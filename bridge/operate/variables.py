@@ -17,6 +17,7 @@ from bridge.model.content.newlines import newline_variants
 from bridge.model.content.payload import MAX_BYTES, Concealed, leaves_used
 from bridge.model.content.values import is_user_or_host
 from bridge.model.stored.docker_secret import DockerSecret
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import LIVE_STATES
 from bridge.model.swarm.variables import HEALTH_CHECK, SETTINGS, Place, commands_of, variables_of
 from bridge.model.swarm.view import SwarmView, group_by_key
@@ -96,10 +97,6 @@ def read_known_values(
     def writes_of(source: Source) -> tuple[dict[str, dict[str, str]], bool]:
         return _read_writes(source, vault, view.as_of, only_current=only_current)
 
-    def is_mirrored(name: str, written: str) -> bool:
-        times = (version.identity.created for version in versions.get(name, ()))
-        return any(parse_nanoseconds(written) <= parse_nanoseconds(time) for time in times)
-
     versions = group_by_key((version.secret, version) for version in view.versions)
     by_place = {(variable.service, variable.name): variable for variable in variables}
     values: dict[tuple[str, str], str] = {}
@@ -109,16 +106,19 @@ def read_known_values(
             continue
         writes, has_all = writes_of(secret.source)
         readable[secret.name] = {*writes, *([""] if has_all else [])}
-        for written, fields in writes.items():
-            for key in _credentials_of(secret, fields):
-                if key not in values or (
-                    is_mirrored(key[0], written) and not is_mirrored(key[0], values[key])
-                ):
-                    values[key] = written
+        had = ((key, time) for time in writes for key in _credentials_of(secret, writes[time]))
+        for key, times in group_by_key(had).items():
+            values[key] = _last_mirrored(times, versions.get(key[0], ()))
         listed = filter(None, map(by_place.get, secret.adopt_variables))
         for variable in listed if not writes else ():
             values |= {(secret.name, text): "" for text in variable.possible_secrets}
     return KnownValues((KnownValue(*key, written) for key, written in values.items()), readable)
+
+
+def _last_mirrored(times: Sequence[str], versions: Sequence[SecretVersion]) -> str:
+    """Return the first of these times, latest first, that is not after all ``versions``."""
+    newest = max((parse_nanoseconds(version.identity.created) for version in versions), default=0)
+    return next((time for time in times if parse_nanoseconds(time) <= newest), times[0])
 
 
 def _read_writes(

@@ -20,6 +20,7 @@ from bridge.model.cycle.actions import CreateSecret, DuePrechecks, NoteState
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.refusals import ContentVerdict, RefusedValue
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import REFUSED
 
 _STEPS_AFTER_REFUSAL = (
@@ -48,21 +49,30 @@ def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
     failure = latest_precheck_failure(target, context)
     failure = failure and _under_present_settings(failure, secret)
     own_failure = failure if failure and failure.identity == create.identity else None
-    worked = (v for v in versions if v.counts_as_working and not v.is_quarantined_for_all)
     may_go_untested = _may_go_untested(target, own_failure, context)
     due = DuePrechecks(
         prechecks=secret.prechecks,
         newest=versions[0],
-        worked=next(worked, None),
+        worked=next(filter(_has_worked, versions), None),
         failure=failure,
         may_go_untested=may_go_untested,
         is_approved=may_go_untested and _is_approved(target, context),
-        may_lock=bool(own_failure and own_failure.tries and own_failure.tries.may_lock),
     )
-    target = replace(target, create=replace(create, prechecks=due))
-    if own_failure is None or due.may_go_untested:
-        return target
-    return _with_hold_for_failure(target, own_failure, context.now)
+    with_tries = replace(target, create=replace(create, prechecks=due))
+    if own_failure is None:
+        return with_tries
+    if due.may_go_untested:
+        return target if _may_lock(own_failure) else with_tries
+    return _with_hold_for_failure(with_tries, own_failure, context.now)
+
+
+def _has_worked(version: SecretVersion) -> bool:
+    return version.counts_as_working and not version.is_quarantined_for_all
+
+
+def _may_lock(failure: ContentVerdict | None) -> bool:
+    """Return whether the latest try has ended with a refused login, so that none may follow."""
+    return bool(failure and failure.tries and failure.tries.may_lock)
 
 
 def refused_value_in(target: SecretTarget, context: Context) -> RefusedValue | None:
@@ -120,7 +130,7 @@ def _may_go_untested(
         return False
     if _is_approved(target, context):
         return True
-    return not (tries and tries.may_lock) and _are_all_services_down(target, context)
+    return not _may_lock(failure) and _are_all_services_down(target, context)
 
 
 def _with_hold_for_failure(

@@ -85,7 +85,6 @@ class DuePrechecks:
         may_go_untested: Whether it is mirrored even if a server cannot be asked.
         is_approved: Whether an operator has said so, which also passes a database that refuses both
             it and the value in use.
-        may_lock: Whether its latest try has ended with a refused login. An approval then adds none.
     """
 
     prechecks: tuple[Precheck, ...]
@@ -94,7 +93,6 @@ class DuePrechecks:
     failure: ContentVerdict | None = None
     may_go_untested: bool = False
     is_approved: bool = False
-    may_lock: bool = False
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
