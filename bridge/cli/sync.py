@@ -68,8 +68,8 @@ def sync(
     With names, it waits for those secrets alone, and only they and the holds of the whole instance
     decide the exit code. If it leads, it still finishes the rollouts of the others. Once a secret's
     alias exists, a hold that waits for an operator is printed, and does not fail the command: the
-    deploy that follows may be its cure. It does fail it if that deploy would take a cluster's
-    majority away.
+    deploy that follows may be its cure. It does fail it if that deploy would lose data or take a
+    cluster's majority away.
     """
     if file and apply_fields:
         raise click.UsageError("--plan and --apply-fields exclude each other")
