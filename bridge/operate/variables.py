@@ -145,7 +145,9 @@ def _credentials_of(secret: DesiredSecret, fields: Mapping[str, str]) -> Iterato
         value = Variable("", name, fields[name])
         is_file = name in files and not secret.field_of and not is_setting(value.value)
         owner = f"{secret.name}_{name}" if secret.content.every_field else secret.name
-        if (is_file or value.seems_credential) and not is_user_or_host(name, value.value):
+        is_tried = any(name in p.fields - {p.user_field} for p in secret.prechecks)
+        is_credential = is_file or is_tried or value.seems_credential or value.seems_generated
+        if is_credential and not is_user_or_host(name, value.value):
             yield from ((owner, text) for text in value.texts if text)
 
 

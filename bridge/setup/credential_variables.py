@@ -22,6 +22,7 @@ _SETTING = re.compile(
     r"(?i:true|false|yes|no|on|off|none|null)|\d{1,3}|\.?/[\w./-]*|\w+://[^@]*|.*\.(pem|key|json)"
 )
 _TOKEN = re.compile(r"(?!/)[^\s:]{12,}")
+_DIGIT_IN_WORD = re.compile(r"[a-z]\d+[a-z]{2}|\d[a-z]+\d", re.IGNORECASE)
 _COMMON_WORD = re.compile(r"(?s).{0,7}|[a-z]{8,11}")
 
 _LABEL = r"(?i:(?<!by)pass|password|passwd|pwd|secret|token|key|sig)"
@@ -81,6 +82,11 @@ class Variable:
         return bool(self.passwords) or (
             _is_credential_name(self.name) and not is_setting(self.value)
         )
+
+    @property
+    def seems_generated(self) -> bool:
+        """Whether it is a long token with digits amid letters, unlike `eu-central-1`."""
+        return bool(_TOKEN.fullmatch(self.value) and _DIGIT_IN_WORD.search(self.value))
 
     @property
     def possible_secrets(self) -> list[str]:

@@ -168,3 +168,12 @@ def test_a_list_of_users_may_have_a_password():
     model.a_stack_is_deployed("java")
     model.a_value_is_written("DB", with_url=True, is_typo=False, waits=120)
     assert "SFTP_USERS of kv/other" in model.wait("app")["text"]
+
+
+@pytest.mark.parametrize("checks", [(DB,), ()])
+def test_adopt_finds_a_value_whose_field_is_not_named_like_a_credential(checks):
+    model = team("json", checks=checks)
+    model.a_value_is_written("DB", with_url=False, is_typo=False, waits=120)
+    model.a_legacy_service_is_adopted("Env")
+    model.a_value_is_written("DB", with_url=False, is_typo=False, waits=120)
+    assert "legacy" in model.wait("app")["text"]
