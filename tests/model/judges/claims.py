@@ -231,9 +231,11 @@ class Claims(Machine):
             return
         # A path's first mirrored version replaces nothing, so `--until unused` refuses it.
         mirrored = (file.write for file in self.ledger.files.values())
-        replaces = any(write.path == current.path and write is not current for write in mirrored)
-        for until_unused in {False, replaces}:
+        earlier = {w for w in mirrored if w.path == current.path and w is not current}
+        for until_unused in sorted({False, bool(earlier)}):
             goal = self.goal(current, until_unused=until_unused)
+            if until_unused and self._names_a_lost_version(goal, earlier):
+                return
             assert self.status().is_done(goal), self.status().verdicts(goal)
         assert self.plan
         (condition,) = (candidate for candidate in self.plan.conditions if candidate.name == path)
@@ -256,6 +258,15 @@ class Claims(Machine):
                     for name, fields in condition.unused_fields
                 )
                 assert is_listed, f"`wait` is done, and {file.name} is not listed as unused"
+
+    def _names_a_lost_version(self, goal, earlier: set[Write]) -> bool:
+        """Unknown is no "revoke": `wait` says which former version Vault no longer supplies."""
+        lost = (write for write in earlier if self.ledger.fate(write) != "readable")
+        names = [name for w in lost for name in (f"version {w.number} of", f"_v{w.number},")]
+        steps = (verdict.to_do for verdict in self.status().verdicts(goal).values())
+        return not self.status().is_done(goal) and all(
+            "could not read" in step and any(name in step for name in names) for step in steps
+        )
 
     def has_tasks_for_each_file(self, write: Write) -> bool:
         """Return whether each file that a spec has is also in a service that is not scaled to 0."""
