@@ -7,7 +7,7 @@ that of the services.
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, cached_property
 from typing import Any
 
 from bridge.errors import VaultRefused
@@ -76,7 +76,23 @@ class KnownValues:
             texts.update(text for text in self._common if forms_in([part.value], text))
         inside = self._index.within(self._digests.digest_of(part.name, part.value))
         equal = (value for text in texts for value in self._by_text.get(text, ()))
-        return {value for value, _ in inside}.union(equal)
+        found = {value for value, _ in inside}.union(equal)
+        owners = {value.secret for value in found}
+        around = (each for value in found for each in self._around(value.text))
+        return found.union(each for each in around if each.secret not in owners)
+
+    def _around(self, text: str) -> Iterable[KnownValue]:
+        """Return each secret's latest value that contains a text, such as a line of `.pgpass`."""
+        return {each.secret: each for each in reversed(self._containing.get(text, ()))}.values()
+
+    @cached_property
+    def _containing(self) -> Mapping[str, Sequence[KnownValue]]:
+        return group_by_key(
+            (inner.text, outer)
+            for outer in self.values
+            for inner, _ in self._index.within(self._digests.digest_of("", outer.text))
+            if inner.text != outer.text
+        )
 
 
 def read_known_values(

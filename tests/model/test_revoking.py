@@ -177,3 +177,11 @@ def test_adopt_finds_a_value_whose_field_is_not_named_like_a_credential(checks):
     model.a_legacy_service_is_adopted("Env")
     model.a_value_is_written("DB", with_url=False, is_typo=False, waits=120)
     assert "legacy" in model.wait("app")["text"]
+
+
+def test_a_place_keeps_in_use_whatever_contains_its_value():
+    model = team("json", embedding=2)
+    model.a_legacy_service_is_adopted("Args")
+    model.the_other_path_follows(None)
+    model.a_value_is_written("DB", with_url=True, is_typo=False, waits=120)
+    assert "legacy" in model.wait("other")["text"]
