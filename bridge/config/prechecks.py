@@ -1,5 +1,6 @@
 """The key ``precheck`` of a secret or a tree."""
 
+import math
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -11,7 +12,7 @@ from pydantic import AfterValidator, BeforeValidator, Field
 
 from bridge.keys.base import KeyErrors, ModelWithRules, Text, default_of
 from bridge.keys.locations import resolve_path_in_folder, split_url, url_error
-from bridge.keys.values import Interval
+from bridge.keys.values import NEVER, Interval, IntervalOrNever
 from bridge.model.configuration.probe import Engine, Precheck, Tls
 lazy from bridge.model.content.template import fields_read_by_template, template_error
 
@@ -123,6 +124,10 @@ class Login(ModelWithRules):
     """For `database` and `static`: how often each valid credential is tested again. One that the
     database refuses is replaced.
     """
+    every: IntervalOrNever = 300.0
+    """For `kv`: how often the value in use is tried again. `never` ends all tries that no write or
+    person has asked for.
+    """
 
     @classmethod
     def key_errors(cls, given: Mapping[str, Any]) -> KeyErrors:
@@ -157,8 +162,10 @@ def precheck_key_errors(written: object, *, is_issued: bool) -> KeyErrors:
     sections = [each for each in _as_sections(written) if isinstance(each, dict)]
     if not is_issued:
         if any("interval" in section for section in sections):
-            yield ("precheck",), "`interval` is for `database` and `static`: leave it out"
+            yield ("precheck",), "`interval` is for `database` and `static`: write `every`"
         return
+    if any("every" in section for section in sections):
+        yield ("precheck",), "`every` is for `kv`: write `interval`"
     if len(sections) > 1:
         yield ("precheck",), "a credential that Vault issues has one database: name only that"
     for section in sections[:1]:
@@ -184,13 +191,14 @@ def _precheck_of(login: Login, folder: Path, field: str | None, *, is_issued: bo
     parts = urlsplit(login.url)
     engine, port = _SCHEMES[parts.scheme]
     verifies = login.ca_file or parts.scheme == "rediss"
+    every = login.interval if is_issued else login.every
     server = Precheck(
         engine=engine,
         host=parts.hostname or "",
         port=parts.port or port,
         tls=Tls(login.sslmode or (Tls.VERIFY_FULL if verifies else Tls.PREFER)),
         ca_file=resolve_path_in_folder(folder, login.ca_file),
-        every=login.interval,
+        every=math.inf if every == NEVER else float(every),
     )
     if login.headers:
         return replace(

@@ -206,6 +206,13 @@ MaxAge = Annotated[
         rf"^ *({NEVER}|([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+) *$", examples=["90d"]
     ),
 ]
+IntervalOrNever = Annotated[
+    float | str,
+    BeforeValidator(partial(_parse_duration_or_word, NEVER, "100ms")),
+    _string_schema_with_pattern(
+        rf"^ *({NEVER}|([0-9]+(\.[0-9]+)? *(ms|s|m|h|d) *)+) *$", examples=["1h"]
+    ),
+]
 Mode = Annotated[
     int,
     BeforeValidator(_parse_file_mode),

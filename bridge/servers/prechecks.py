@@ -16,7 +16,7 @@ def try_value(precheck: Precheck, fields: Mapping[str, str]) -> PrecheckFailure 
     """Return why the server has not accepted a value; None if it has."""
     if missing := sorted(name for name in precheck.fields if not fields.get(name)):
         message = f"the precheck at {precheck} needs a value in {', '.join(missing)}"
-        return PrecheckFailure(message, is_refusal=True)
+        return PrecheckFailure(message, is_refusal=True, is_unsent=True)
     if precheck.engine == Engine.HTTP:
         return _try_request(precheck, fields)
     try:
@@ -31,10 +31,11 @@ def _try_request(precheck: Precheck, fields: Mapping[str, str]) -> PrecheckFailu
     try:
         texts = {name: render_template(template, fields) for name, template in precheck.headers}
     except ContentRefused as error:
-        return PrecheckFailure(f"a header for {precheck}: {error.message}", is_refusal=True)
+        message = f"a header for {precheck}: {error.message}"
+        return PrecheckFailure(message, is_refusal=True, is_unsent=True)
     if not all(text.isprintable() and text == text.strip() for text in texts.values()):
         message = f"it cannot be sent to {precheck}, since it has a line break or outer spaces"
-        return PrecheckFailure(message, is_refusal=True)
+        return PrecheckFailure(message, is_refusal=True, is_unsent=True)
     headers = {name: text.encode() for name, text in texts.items()}
     status = request_status(
         precheck.url, ca_file=precheck.ca_file, timeout=TIMEOUT, headers=headers

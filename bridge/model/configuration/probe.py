@@ -2,7 +2,7 @@
 
 import hashlib
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from fnmatch import fnmatchcase
 
@@ -104,7 +104,7 @@ class Precheck:
     Attributes:
         database: The database name; empty for the server's default.
         ca_file: PEM file of a private CA; empty for the system's.
-        every: Seconds between the repeated logins that check an issued credential.
+        every: Seconds between the tries of a value in use; ``math.inf`` for never.
         user: The user to log in as, unless a field has it.
         user_field, password_field: The fields of a login; empty where none is used.
         url: What an HTTP check requests.
@@ -144,6 +144,7 @@ class PrecheckFailure:
 
     Attributes:
         is_refusal: Whether the value is at fault.
+        is_unsent: For a refusal: whether the value cannot be sent, so that no login was made.
         is_answer: For another failure: whether the server has answered, and was not busy.
         is_blind: Whether the server accepts the value, but a wrong one too.
         may_lock: Whether a further try could be the account's second refused login in a row.
@@ -151,11 +152,17 @@ class PrecheckFailure:
 
     message: str
     is_refusal: bool
+    is_unsent: bool = field(default=False, kw_only=True)
     is_answer: bool = field(default=False, kw_only=True)
     is_blind: bool = field(default=False, kw_only=True)
     may_lock: bool = field(default=False, kw_only=True)
 
 
 def digest_of_prechecks(prechecks: tuple[Precheck, ...]) -> str:
-    """Return a fingerprint that changes with the settings of a secret's prechecks."""
-    return hashlib.sha256(repr(prechecks).encode()).hexdigest()[:16]
+    """Return a fingerprint that changes with the settings of a secret's prechecks.
+
+    It is stored with a verdict, on which ``every`` has no effect. A new field of ``Precheck`` must
+    not change the fingerprint of a configuration that does not use it.
+    """
+    settings = tuple(replace(precheck, every=60.0) for precheck in prechecks)
+    return hashlib.sha256(repr(settings).encode()).hexdigest()[:16]

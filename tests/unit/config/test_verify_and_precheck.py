@@ -1,10 +1,11 @@
 """How `verify` and `precheck` are read."""
 
+import math
 from pathlib import Path
 
 import pytest
 
-from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls
+from bridge.model.configuration.probe import Engine, Precheck, Probe, Tls, digest_of_prechecks
 from tests.unit.config.samples import BASE, CANARY, Read
 
 
@@ -96,6 +97,20 @@ def test_each_precheck_of_a_kv_value_tests_the_fields_that_it_uses(tmp_path: Pat
     assert prechecks[2].tls == Tls.VERIFY_FULL
 
 
+@pytest.mark.parametrize(
+    ("key", "seconds"), [("", 300), (", every: 1h", 3600), (", every: never", math.inf)]
+)
+def test_every_is_no_part_of_the_digest_that_0_12_0_stored(tmp_path, key, seconds):
+    written = (
+        f"[{{url: 'postgresql://shop@db/shop'{key}}},"
+        " {url: 'mysql://db/shop', sslmode: require, ca_file: /ca.pem}, 'rediss://cache/1',"
+        " {url: 'https://api/me', headers: {X-Key: '{{ pw }}'}}]"
+    )
+    prechecks = Read(tmp_path)(_kv(written)).desired.secrets[0].prechecks
+    assert prechecks[0].every == seconds
+    assert digest_of_prechecks(prechecks) == "3acfc60d53e7ec2a"
+
+
 def test_each_path_of_a_tree_has_its_precheck(tmp_path: Path) -> None:
     tree = "{kv: {mount: s, prefix: t}, name: 't_{path}', field: pw, precheck: 'redis://cache'}"
     desired = Read(tmp_path)(f"{BASE}trees: [{tree}]\n").desired
@@ -115,6 +130,8 @@ def test_each_path_of_a_tree_has_its_precheck(tmp_path: Path) -> None:
         (_kv("{url: 'redis://cache', sslmode: require}"), "not for redis://"),
         (_kv("{url: 'mysql://shop@db', user_field: u}"), "has a user already"),
         (_kv("{url: 'mysql://shop@db', interval: 5s}"), "is for `database`"),
+        (_kv("{url: 'mysql://shop@db', every: 0}"), "or `never`"),
+        (_prechecked("{url: 'mysql://db', every: 5m}"), "write `interval`"),
         (_prechecked("'mysql://shop@db'"), "Vault makes the user"),
         (_prechecked("['mysql://a', 'mysql://b']"), "has one database"),
         (_prechecked("{url: 'https://api', headers: {A: '{{ password }}'}}"), "is for `kv`"),
