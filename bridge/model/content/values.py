@@ -58,6 +58,11 @@ def credential_in(text: str) -> str:
     return unquote(match[1]) if match else text
 
 
+def percent_decoded(text: str) -> str:
+    """Return a part of a URL as its parser hands it on."""
+    return unquote(text)
+
+
 def pieces_of(text: str) -> Iterator[str]:
     """Yield the pieces of a text."""
     position = 0
