@@ -11,7 +11,8 @@ from tests.support.deploy_loop import Deployer
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE
 
-LOG_RUN = "cat /run/secrets/key >>/runs/$NAME; echo >>/runs/$NAME"
+# One write, since two replicas share the file.
+LOG_RUN = "echo `cat /run/secrets/key` >>/runs/$NAME"
 JOB = f"grep -q bad /run/secrets/key && exit 3; {LOG_RUN}"
 SERVER = f"trap 'exit 0' TERM; {JOB}; until [ -e /runs/stop ]; do sleep 0.3; done"
 ONCE = {"restart_policy": {"condition": "none"}}
