@@ -163,7 +163,8 @@ def test_a_cluster_keeps_its_majority_with_a_drained_node_and_in_the_next_deploy
     lab.cli("sync", lab.name("key"))
     for name in MEMBERS:
         assert lab.swarm.references(shop.name(name)) == {"key": lab.name("key")}
-        eventually(lambda name=name: shop.values(name) == [value])
+        assert lab.swarm.service(shop.name(name))["UpdateStatus"]["State"] == "completed"
+        assert shop.values(name) == [value]
     # Each restart begins with its task's creation, and no two are less than `monitor` apart.
     starts = sorted(
         parse_seconds(t["CreatedAt"]) for t in shop.tasks(*MEMBERS) if t["ID"] not in old

@@ -30,6 +30,7 @@ from bridge.decide.rollout.reporting.unrepaired import describe_unrepaired_failu
 from bridge.decide.rollout.service import Fault, ServiceRollout
 from bridge.decide.rollout.situations import jobs
 from bridge.decide.rollout.situations.availability import time_when_suspected_crash_loop_is_over
+from bridge.decide.services.clusters import is_due_back_on_alias
 from bridge.decide.services.progress import VANISHING_TASKS_MESSAGE
 from bridge.decide.versions.pairs import files_of_service, split_pairs
 from bridge.model.advice.step import Command, Step, Steps
@@ -155,9 +156,23 @@ def _on_progress(rollout: ServiceRollout, binding: Binding) -> _Findings:
     is_idle_job = service.is_job and service.is_scalable and not service.desired_tasks
     if are_tasks_on_their_way(rollout, binding):
         yield _finding(binding, Rank.PROGRESS, State.ROLLING, *_describe_progress(rollout, binding))
+    elif _is_restarting_onto_alias(rollout, binding):
+        message = f"it returns to the alias; {rollout.observed.progress.text}"
+        yield _finding(binding, Rank.PROGRESS, State.ROLLING, Reason.ALIAS_SWITCHING, message)
     elif is_idle_job and (note := jobs.scaled_to_zero_message(service, swarm)):
         steps = jobs.steps_to_run_job(service, swarm)
         yield _finding(binding, Rank.REMARK, State.SYNCED, Reason.UP_TO_DATE, note, steps)
+
+
+def _is_restarting_onto_alias(rollout: ServiceRollout, binding: Binding) -> bool:
+    """Return whether a service's return to the alias is sent, and its tasks are being replaced.
+
+    That update has no rollout record, since the version stays. Yet `sync NAME` must wait for it:
+    the deploy that follows would meet a member that is down, or fail on Swarm's own last write.
+    """
+    if not (rollout.updating and binding.on_alias):
+        return False
+    return is_due_back_on_alias(rollout.service, binding.target.all_versions)
 
 
 def _describe_progress(rollout: ServiceRollout, binding: Binding) -> tuple[Reason, str]:

@@ -145,7 +145,10 @@ def test_a_cluster_returns_to_the_alias_in_turn_and_only_once():
     stack.write("p2")
     for _ in range(150):
         stack.seconds_pass(1)
-        assert [service.update for service in stack.look().services].count("updating") <= 1
+        restarting = [service.update for service in stack.look().services].count("updating")
+        assert restarting <= 1
+        if restarting:  # else `sync db` would end, and the deploy after it begin
+            assert stack.condition.state == State.ROLLING
     assert (stack.alias, stack.specs, stack.condition.unused) == ("p2", {"db"}, (1,))
 
     for service_id in stack.ids.values():  # the stack file now takes its names from `render`
