@@ -53,6 +53,7 @@ class RecordedRotation:
         oldest_part: The file or field that has this date, as in "file key"; None for the whole.
         changes: The names of its changed fields, by a word such as "replaced" or "added".
         unchanged: Whether services already had content this recent, so that it is no rotation.
+        brings_older_content: Whether its content is older than that which services had just before.
         is_first_version: Whether the records show no version that it replaces, so that it is no
             rotation.
         tested: Whether its KV value counted as tested when a former one became unused; None if no
@@ -82,6 +83,7 @@ class RecordedRotation:
     oldest_part: str | None = None
     changes: dict[str, list[str]] = field(default_factory=dict)
     unchanged: bool = False
+    brings_older_content: bool = False
     is_first_version: bool = False
     tested: bool | None = None
     issued: bool = False
@@ -400,6 +402,7 @@ def _secret_history_from_records(secret: str, records: Sequence[Record]) -> Secr
     validities = ValidityByVersion(records)
     windows = overlaps_from_records(records, validities)
     _mark_first_versions(tuple(rotations.values()), records)
+    _mark_returns_to_older_content(rotations.values())
     _add_revocation_problems_to_rotations(rotations, windows, validities)
     return SecretHistory(
         secret=secret,
@@ -456,6 +459,14 @@ def _mark_first_versions(rotations: Sequence[RecordedRotation], records: Iterabl
             )
             rotation.is_first_version = not (has_version or has_predecessor or rotation.adopted)
             has_version = has_version or record.get("outcome") == "done" or not rotation.failed
+
+
+def _mark_returns_to_older_content(rotations: Iterable[RecordedRotation]) -> None:
+    in_use = 0.0
+    for rotation in rotations:
+        rotation.brings_older_content = (rotation.content_created or inf) < in_use
+        if rotation.good is not None:
+            in_use = rotation.content_created_at or 0.0
 
 
 def _has_version_older_than_records(rotations: Sequence[RecordedRotation]) -> bool:

@@ -244,15 +244,16 @@ def _summary_section(
 
 def _rotation_count_lines(versions: Sequence[RecordedRotation]) -> Iterator[str]:
     rotations = [rotation for rotation in versions if rotation.is_rotation]
-    outcomes = Counter(map(_rollout_result_text, rotations))
+    results = dict.fromkeys((_write_of(r), _rollout_result_text(r)) for r in rotations)
+    outcomes = Counter(result for _, result in results)
     detail = ", ".join(f"{count} {outcome}" for outcome, count in outcomes.most_common())
-    yield f"- Rotations: {len(rotations)}{f' ({detail})' if detail else ''}."
+    yield f"- Rotations: {len(results)}{f' ({detail})' if detail else ''}."
     if untested := {rotation.secret for rotation in rotations if rotation.tested is False}:
         yield f"- Secrets with a rotation to an untested value: {_name_list_text(untested)}."
     if first := sum(rotation.is_first_version for rotation in versions):
         yield f"- First versions, which are no rotations: {first}."
     if unchanged := len(versions) - len(rotations) - first:
-        yield f"- Versions with unchanged content, which are no rotations: {unchanged}."
+        yield f"- Versions without a new value, which are no rotations: {unchanged}."
 
 
 def _unrotated_secret_lines(
@@ -277,6 +278,11 @@ def _path_of(rotation: RecordedRotation) -> str | None:
     """Return the KV path; None for an issued credential, whose records may name `rotate_on`."""
     source = rotation.asked_by.get("source")
     return str(source) if source and not rotation.issued else None
+
+
+def _write_of(rotation: RecordedRotation) -> tuple[str, int, float | None]:
+    """Identify a rotation's write to Vault. A user and its password may be two secrets of one."""
+    return _path_of(rotation) or rotation.name, rotation.version, rotation.created
 
 
 def _has_no_service(history: SecretHistory) -> bool:
@@ -473,7 +479,7 @@ def _rotation_count_text(rotations: Sequence[RecordedRotation]) -> str:
     unchanged = sum(rotation.unchanged and not rotation.is_first_version for rotation in rotations)
     text = counted(sum(rotation.is_rotation for rotation in rotations), "rotation")
     if unchanged:
-        text += f", and {counted(unchanged, 'version')} with unchanged content"
+        text += f", and {counted(unchanged, 'version')} without a new value"
     return text
 
 
@@ -616,7 +622,8 @@ def _rotation_outcome_text(rotation: RecordedRotation) -> str:
     if rotation.unchanged:
         # Only a rotation can be good; any other result of its rollout still matters.
         rollout = "" if rotation.is_complete else f", {result}"
-        result = f"unchanged since {_content_date_text(rotation)}{rollout}"
+        content = "back to content of" if rotation.brings_older_content else "unchanged since"
+        result = f"{content} {_content_date_text(rotation)}{rollout}"
     changes = "".join(
         f"; {change} {_name_list_text(set(names))}" for change, names in rotation.changes.items()
     )

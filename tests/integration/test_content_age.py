@@ -54,7 +54,7 @@ def test_only_a_new_value_restarts_the_age(lab, on_unchanged):
     assert ages(lab) == at_first
 
     report = lab.cli("evidence", "--report")
-    assert outcomes(report) == ["good", "unchanged", "unchanged", "unchanged", "good", "unchanged"]
+    assert outcomes(report) == ["good", "unchanged", "unchanged", "unchanged", "good", "back"]
     assert "- Rotations: 1 (1 good)." in report
     assert f"in use is 6, with content of {at_first[0]}" in report
     rows = csv.DictReader(lab.cli("evidence", "--csv").splitlines())

@@ -31,7 +31,7 @@ def test_a_typo_a_rotation_a_leak_and_a_put_on_one_path(lab):
     newest = {name: (whole, parts.get("v2")) for name, (whole, parts) in unused().items()}
     assert newest == {"env": ([], ["STRIPE_KEY"]), "files": ([], ["STRIPE_KEY"]), "db": ([], None)}
     report = lab.run("evidence", "--report").stdout.replace("\\", "")
-    assert "- Rotations: 2 (2 good)." in report
+    assert "- Rotations: 1 (1 good)." in report  # one write, which two secrets have got
     assert "good; replaced STRIPE_KEY" in report
 
     lab.vault.put(f"{lab.mount}/destroy/app", versions=[1, 2])

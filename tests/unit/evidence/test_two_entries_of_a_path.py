@@ -1,4 +1,4 @@
-"""A path that was rotated through one entry is not called unrotated for another that is idle."""
+"""The summary of a report in which several secrets read one path."""
 
 import pytest
 
@@ -28,3 +28,16 @@ def test_only_an_idle_entry_of_that_path_is_listed_apart(path, has_service, unro
     page = page_at(records, 3)
     assert f"- Secrets without a good rotation: {unrotated}." in page
     assert ("through another entry: twin." in page) == (unrotated == "none")
+
+
+@pytest.mark.parametrize(
+    ("path", "count"), [("kv/db", "2 (1 failed, 1 good)"), ("kv/other", "4 (2 failed, 2 good)")]
+)
+def test_one_write_counts_once_however_many_secrets_it_changes(path, count):
+    records = []
+    for secret, source in (("password", "kv/db"), ("user", path)):
+        records += version_of(secret, source, 1, is_used=True)
+        records += version_of(secret, source, 2, is_used=False)
+        records.append(record("set_aside", 2, 2, secret=secret, rotation=f"{secret}@2-aaaa"))
+        records += version_of(secret, source, 3, is_used=True)
+    assert f"- Rotations: {count}." in page_at(records, 4)

@@ -14,7 +14,7 @@ from bridge.report.page.rotations import rotations_of
 from tests.support.builders import NOW, created, document, secret_of, world_of
 from tests.unit.decide.files_shop import Shop
 from tests.unit.decide.rollout.rollout_scenes import GOOD
-from tests.unit.evidence.audit_scenes import DAY, page_at, record
+from tests.unit.evidence.audit_scenes import DAY, outcomes, page_at, record
 
 FIRST = "2026-10-31T00:00:00Z"
 UNCHANGED = {"content_created": FIRST, "unchanged": True}
@@ -37,7 +37,7 @@ def test_a_patch_is_marked_and_not_counted_and_the_content_goes_on_aging():
     page = page_at(PATCHED, 40, {"db": 30 * DAY})
     assert f"| unchanged since {FIRST} |" in page
     assert "- Rotations: 0." in page
-    assert "- Versions with unchanged content, which are no rotations: 1." in page
+    assert "- Versions without a new value, which are no rotations: 1." in page
     assert "- Older than `max_age` in the period: db." in page
     assert f"is 2, with content of {FIRST}: 41.0 days, **longer" in page
 
@@ -121,3 +121,11 @@ def test_the_page_names_the_unchanged_one_of_several_files():
     newest, _ = rotations_of(shop.look().versions_of("default", "db"), {})
     dates = newest.version.content_dates
     assert (dates.unchanged, dates.oldest) == (True, "password")
+
+
+def test_a_value_that_returns_is_no_rotation_but_not_called_unchanged():
+    """The name of the first of two database users comes back with every second password."""
+    returning = [*rotation(3, 30, **UNCHANGED), *rotation(4, 35, **UNCHANGED)]
+    records = [*rotation(1, 0), *rotation(2, 20), *returning]
+    assert outcomes(records)[2:] == [f"back to content of {FIRST}", f"unchanged since {FIRST}"]
+    assert "1 rotation, and 2 versions without a new value." in page_at(records, 40)
