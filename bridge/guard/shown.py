@@ -11,7 +11,6 @@ from typing import Any
 from bridge.model.stored.alias import labels_of_other_tools
 from bridge.model.stored.copies import read_label_copy, write_label_copy
 from bridge.model.stored.leased import lease_digest
-from bridge.model.swarm.command_line import without_export_script
 from bridge.model.swarm.fingerprint import (
     FINGERPRINT,
     HASHES_BY_ENGINE_KEY,
@@ -139,10 +138,9 @@ def visible_service(raw: Json) -> Json:
         HASHES_BY_ENGINE_KEY: [list(pair) for pair in template_hashes_by_engine(raw["Spec"])],
         FINGERPRINT: fingerprint(raw["Spec"]),
         DIGESTS_KEY: place_digests(raw["Spec"].get("TaskTemplate") or {}),
+        RESTART_RISKS: restart_risks_of(raw["Spec"]).write(),
     }
     visible["Spec"].setdefault("TaskTemplate", {}).update(digests)
-    risks = restart_risks_of(without_export_script(raw["Spec"]))
-    visible["Spec"]["TaskTemplate"][RESTART_RISKS] = risks.write()
     return visible
 
 

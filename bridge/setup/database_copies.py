@@ -8,10 +8,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from bridge.model.swarm.command_line import (
-    command_and_check_of,
-    without_export_script,
-)
+from bridge.model.swarm.command_line import command_and_check_of
 from bridge.model.swarm.restart_risks import restart_risks_of
 from bridge.model.swarm.service import Reference, mount_path_of
 from bridge.model.swarm.variables import variables_of
@@ -40,10 +37,13 @@ MariaDB's own `healthcheck.sh` has a user of its own. Bitnami's takes no options
 
 def is_database(spec: Spec) -> bool:
     """Return whether a service seems to be a database server."""
-    risks = restart_risks_of(without_export_script(spec))
+    risks = restart_risks_of(spec)
+    return (risks.has_database_folder or risks.has_database_image) and not _is_job(spec)
+
+
+def _is_job(spec: Spec) -> bool:
     restarts = (spec["TaskTemplate"].get("RestartPolicy") or {}).get("Condition") != "none"
-    is_job = not restarts or any(mode.endswith("Job") for mode in spec.get("Mode") or ())
-    return (risks.has_database_folder or risks.has_database_image) and not is_job
+    return not restarts or any(mode.endswith("Job") for mode in spec.get("Mode") or ())
 
 
 def secrets_for_first_start(spec: Spec) -> list[str]:
@@ -66,7 +66,7 @@ def without_pings(health_check: str) -> str:
 
 def why_database_needs(variable: Variable, spec: Spec) -> str | None:
     """Return why a database reads a variable after its first start; None if it does not."""
-    risks = restart_risks_of(without_export_script(spec))
+    risks = restart_risks_of(spec)
     # A backup may mount the data folder too, and logs in with variables of the same names.
     if not (risks.has_database_image and _FOR_FIRST_START.fullmatch(variable.name)):
         return "may read it at each start"
@@ -83,4 +83,4 @@ def why_database_needs(variable: Variable, spec: Spec) -> str | None:
 
 def is_first_start_copy(variable: Variable, spec: Spec) -> bool:
     """Return whether a service is a database that has needed a variable only at its first start."""
-    return is_database(spec) and why_database_needs(variable, spec) is None
+    return not _is_job(spec) and why_database_needs(variable, spec) is None

@@ -53,19 +53,3 @@ def command_and_check_of(spec: Json) -> tuple[list[str], list[str]]:
 def files_read_by(words: Iterable[str]) -> list[str]:
     """Return the files of secrets that a command reads in the way of the edit."""
     return re.findall(r"\$\(cat /run/secrets/([\w.-]+)\)", " ".join(words))
-
-
-def without_export_script(spec: Json) -> Json:
-    """Return a service's spec with the command line that it had before the edit.
-
-    The edit repeats the image's entrypoint, which a spec usually leaves out.
-    """
-    template = spec.get("TaskTemplate") or {}
-    container = template.get("ContainerSpec") or {}
-    names, command = split_export_script(container.get("Command") or ())
-    if not names:
-        return spec
-    if command and command[0].endswith("entrypoint.sh"):
-        command = command[1:]
-    container = {**container, "Command": command}
-    return {**spec, "TaskTemplate": {**template, "ContainerSpec": container}}

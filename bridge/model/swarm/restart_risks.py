@@ -14,6 +14,9 @@ from itertools import accumulate, filterfalse
 from posixpath import normpath
 from typing import Any
 
+from bridge.model.swarm.command_line import split_export_script
+from bridge.model.swarm.variables import variables_of
+
 Json = Mapping[str, Any]
 
 RESTART_RISKS = "RestartRisks"
@@ -119,7 +122,7 @@ def restart_risks_of(spec: Json) -> RestartRisks:
     """Return the risks of a service, from its real spec or from the part that a guard shows."""
     template = spec.get("TaskTemplate") or {}
     container = template.get("ContainerSpec") or {}
-    variables = dict(entry.partition("=")[::2] for entry in container.get("Env") or ())
+    variables = variables_of(container)
     if RESTART_RISKS in template:
         shown = template[RESTART_RISKS]
         node_mounts = tuple(map(tuple, shown.get("node_mounts", ())))
@@ -217,7 +220,11 @@ def _image_name(container: Json) -> str:
 
 
 def _command_line(container: Json) -> str:
-    return " ".join([*(container.get("Command") or ()), *(container.get("Args") or ())])
+    """Return the command line that a container had before the edit of "Move in"."""
+    exported, command = split_export_script(container.get("Command") or ())
+    if exported and command and command[0].endswith("entrypoint.sh"):
+        command = command[1:]  # the edit repeats the image's, which a spec usually leaves out
+    return " ".join([*command, *(container.get("Args") or ())])
 
 
 def _seems_vault(name: str, container: Json, variables: Mapping[str, str]) -> bool:

@@ -33,7 +33,6 @@ from bridge.model.stored.requests import (
 from bridge.model.stored.vault_reads import READ, VaultRead
 from bridge.model.stored.vault_requests import VAULT_REQUESTS, RequestLog
 from bridge.model.swarm.by_version import with_version_ids
-from bridge.model.swarm.command_line import without_export_script
 from bridge.model.swarm.file_fields import secret_request_labels
 from bridge.model.swarm.fingerprint import (
     TemplateHashes,
@@ -564,7 +563,7 @@ def _parse_service(raw: Json) -> Service | None:
         probe_interval=probe_interval(container),
         first_probe_delay=first_probe_delay(container),
         start_period=start_period(container),
-        restart_risks=restart_risks_of(without_export_script(spec)),
+        restart_risks=restart_risks_of(spec),
         replicated_job="ReplicatedJob" in mode,
         created=_parse_epoch_seconds(raw.get("CreatedAt")),
         last_write_scaled=previous.get("Mode", mode) != mode,
