@@ -19,7 +19,6 @@ from bridge.check.outputs import (
     check_status_can_be_written_to_vault,
 )
 from bridge.check.swarm import check_swarm
-from bridge.check.variables import check_variables
 from bridge.check.vault import check_vault
 from bridge.errors import BridgeError
 from bridge.model.configuration.desired import Desired
@@ -69,12 +68,10 @@ def check(
                 yield from check_rights_for_credentials_without_entry(
                     vault, view, desired, settings.vault
                 )
-                with suppress(BridgeError):  # the other checks report a server that fails
-                    yield from check_variables(desired, view, vault, swarm)
             if view and memory_limit:
                 world = World(vault_view, view)
                 yield from check_memory(vault, world, desired, memory_limit, values=values)
         yield from check_status_can_be_written_to_vault(vault, desired, settings.vault)
         yield from check_access_to_requests_in_vault(vault, desired.instance, settings.vault)
         yield from check_audit(vault, settings)
-        yield from check_swarm(swarm, desired, settings, now, vault_view)
+        yield from check_swarm(swarm, vault, desired, settings, now, vault_view)

@@ -1,6 +1,7 @@
 """Checks that the engine is a manager and that the configured services can be rolled safely."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from posixpath import basename, normpath
@@ -24,6 +25,7 @@ from bridge.check.service_settings import (
     rollout_safety_advice,
 )
 from bridge.check.summary import cause_key_for_refused_content
+from bridge.check.variables import check_variables
 from bridge.decide.context import Context
 from bridge.decide.hand_made import PlaceInUse
 from bridge.decide.inputs.inferred import infer_vault_view
@@ -61,6 +63,7 @@ from bridge.model.versions.labels import PREFIX
 from bridge.observe.swarm.read import read_swarm_view
 from bridge.report.terminal.rows import counted
 from bridge.servers.swarm import Swarm
+from bridge.servers.vault import Vault
 
 _SOCKET_PARENT_FOLDERS = ("/", "/run", "/var", "/var/run")
 _BEHIND_GUARD = (
@@ -70,7 +73,12 @@ _BEHIND_GUARD = (
 
 
 def check_swarm(
-    swarm: Swarm, desired: Desired, settings: Settings, now: float, vault_view: VaultView | None
+    swarm: Swarm,
+    vault: Vault,
+    desired: Desired,
+    settings: Settings,
+    now: float,
+    vault_view: VaultView | None,
 ) -> Iterator[Finding]:
     """Report on the engine and on each service that gets a secret.
 
@@ -118,9 +126,9 @@ def check_swarm(
             " it, run `docker swarm update --autolock=true`. Each restart of a manager then needs"
             " `docker swarm unlock`",
         )
-    vault = vault_view or infer_vault_view(desired, view, now)
-    resolved = resolve_trees_and_labels(desired, World(vault, view))
-    yield from _check_for_refused_versions(desired, view, vault, now)
+    world = World(vault_view or infer_vault_view(desired, view, now), view)
+    resolved = resolve_trees_and_labels(desired, world)
+    yield from _check_for_refused_versions(desired, view, world.vault, now)
     yield from check_waves(desired, view)
     yield from check_probes(resolved.desired, view.service_by_name)
     yield from _check_services(
@@ -131,8 +139,11 @@ def check_swarm(
         nodes,
         on_host_network,
     )
-    context = Context(resolved.desired, World(vault, view), Memory(), now)
+    context = Context(resolved.desired, world, Memory(), now)
     yield from _check_hand_made_values(context)
+    if vault_view is not None and GUARD_VERSION_KEY not in engine:
+        with suppress(BridgeError):  # the other checks report a Vault that fails
+            yield from check_variables(desired, view, vault, services.values())
     yield from check_label_requests(desired, resolved.holds)
 
 

@@ -1,25 +1,22 @@
 """Names the services that have a secret's value in a place which ``adopt`` has not recorded."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.model.configuration.desired import Desired
 from bridge.model.reporting.findings import Finding, Level
-from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
 from bridge.model.swarm.view import SwarmView
-from bridge.operate.variables import parts_of, places_in_services, read_known_values
-from bridge.servers.swarm import Swarm
+from bridge.operate.variables import Json, parts_of, places_in_services, read_known_values
 from bridge.servers.vault import Vault
 
 
 def check_variables(
-    desired: Desired, view: SwarmView, vault: Vault, swarm: Swarm
+    desired: Desired, view: SwarmView, vault: Vault, services: Iterable[Json]
 ) -> Iterator[Finding]:
     """Warn of each such place. The status reports those that are recorded.
 
-    Vault's values are read only if some spec seems to have a credential. A guard shows none.
+    Vault's values are read only if some spec seems to have a credential.
     """
-    services = [] if GUARD_VERSION_KEY in swarm.version() else swarm.services()
     services = [{"ID": service["ID"], "Spec": service["Spec"]} for service in services]
     parts = [part for service in services for part in parts_of(service["Spec"])]
     if not any(p.passwords if p.name.startswith("=") else p.possible_secrets for p in parts):
