@@ -54,8 +54,10 @@ class GuardProcess:
         before = len(self.lines("guard_listening"))
         words = ["-c", str(self.config), "guard", "--listen", self.address]
         words += ["--engine", self._engine, *self.options]
+        # It starts a new interpreter, which would import the installed tree.
+        environ = {"HOME": str(self.log.parent), "PYTHONPATH": str(Path(__file__).parents[2])}
         with self.log.open("ab") as output:
-            process = self._forks.fork(words, {"HOME": str(self.log.parent)}, output, output)
+            process = self._forks.fork(words, environ, output, output)
         self.processes.append(process)
         eventually(lambda: len(self.lines("guard_listening")) > before or bool(process.poll()))
         return process
