@@ -12,6 +12,7 @@ from enum import Enum, auto
 from posixpath import basename
 from urllib.parse import quote, unquote
 
+from bridge.model.content.values import spellings_of
 from bridge.model.swarm.command_line import SHELL
 from bridge.setup.credential_variables import Variable, is_distinctive, is_setting
 
@@ -128,10 +129,12 @@ def forms_in(words: Sequence[str], password: str, user: str | None = None) -> se
 
 
 def has_password(words: Sequence[str], password: str) -> bool:
-    """Return whether a command may have a password, also where no edit would replace it."""
-    text = "\0".join(words)
-    is_inside = is_distinctive(password) and (password in text or password in unquote(text))
-    return is_inside or bool(forms_in(words, password))
+    """Return whether a command may have a password, also where no edit would replace it.
+
+    It must find all that ``pieces_of`` would, so even a part of a longer word counts.
+    """
+    is_inside = any(password in text for word in words for text in spellings_of(word))
+    return (is_inside and is_distinctive(password)) or bool(forms_in(words, password))
 
 
 def _places(text: str, values: Collection[CommandValue]) -> list[tuple[_Span, str]]:

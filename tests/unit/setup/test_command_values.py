@@ -87,9 +87,10 @@ def test_a_value_inside_other_code_is_refused(words):
     assert reading_from_files(words, VALUES) is None
 
 
-def test_a_command_that_would_keep_a_copy_reads_no_file():
+@pytest.mark.parametrize("copy", ["canary-1", r"canary\-1"])
+def test_a_command_that_would_keep_a_copy_reads_no_file(copy):
     """Its place counts as gone once it reads the file."""
-    words = ["sh", "-c", "ldapsearch -wcanary-1 && exec app --password canary-1"]
+    words = ["sh", "-c", f"ldapsearch -w{copy} && exec app --password canary-1"]
     assert reading_from_files(words, VALUES) is None
 
 
