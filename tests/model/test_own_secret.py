@@ -67,7 +67,8 @@ def test_a_held_hand_made_alias_keeps_its_replaced_value_in_use():
     application.operator.pause("f1", "")
     application.patch(f0="a", f1="b")
     assert wait(application, "app", until_unused=True)[0] == Exit.HELD
-    assert first in application.look().identities_in_use
+    used = application.look().used_versions_by_path.values()
+    assert first in {identity for versions in used for identity, _ in versions}
 
 
 @pytest.mark.parametrize(("action", "skips"), [("rollback", True), ("pause", False)])

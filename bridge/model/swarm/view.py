@@ -703,14 +703,6 @@ class SwarmView:
         ids = self.baseline_ids.union(*(service.rollback_secret_ids for service in self.services))
         return ids - {v.id for v in self.versions_among(ids) if v.leased and v.is_gone}
 
-    @cached_property
-    def identities_in_use(self) -> frozenset[Identity]:
-        """The Vault versions that are in use or may be rolled back to, under any secret's name.
-
-        Several secrets may share a path, and each then has its own Docker secret for a version.
-        """
-        return frozenset(each for used in self.used_versions_by_path.values() for each, _ in used)
-
     def _vault_version_kept_in_use(self, version: SecretVersion) -> Identity:
         """Return the Vault version that counts as in use while this Docker secret is in use.
 
