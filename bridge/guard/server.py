@@ -17,6 +17,7 @@ from typing import Any
 
 import uvicorn
 
+from bridge import __version__
 from bridge.guard.calls import handle_request
 from bridge.guard.engine import GuardEngineConnection
 from bridge.guard.quota import TreeQuota
@@ -25,7 +26,12 @@ from bridge.guard.rules import GuardRules
 from bridge.guard.write_log import AllowedWrite, WriteLog, WriteVerb
 from bridge.model.reporting.events import Event
 from bridge.model.stored.state_size import shortened
-from bridge.model.swarm.engine_rights import GUARD_ENGINE_HINT, GUARD_REFUSAL_PREFIX, VERSION
+from bridge.model.swarm.engine_rights import (
+    GUARD_ENGINE_HINT,
+    GUARD_REFUSAL_PREFIX,
+    GUARD_VERSION_KEY,
+    VERSION,
+)
 from bridge.model.text.json_lists import EncodedList
 from bridge.runtime.logs import describe_traceback, logger
 
@@ -134,6 +140,7 @@ class Guard:
             headers = {
                 "Content-Type": "application/json",
                 "Api-Version": engine.api_version,
+                GUARD_VERSION_KEY: __version__,
                 "Connection": "close",  # so that the next request finds a successor
             }
             encoded = [(key.encode(), value.encode()) for key, value in headers.items() if value]

@@ -5,10 +5,18 @@ import json
 import re
 import signal
 import sys
+from contextlib import closing
 from pathlib import Path
 
+import pytest
+
+from bridge.errors import SwarmUnreachable
+from bridge.model.configuration.settings import DockerSettings
+from bridge.model.swarm.engine_rights import GUARD_VERSION_KEY
+from bridge.servers.swarm import Swarm
 from tests.support.lab import Lab
 from tests.support.processes import WAIT_TIMEOUT, eventually
+from tests.support.proxy import Proxy, pass_through
 
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs/explanation/guard.md"
@@ -85,3 +93,19 @@ def test_a_rejected_reload_keeps_the_rules_and_a_stop_is_clean(lab: Lab) -> None
     assert process.wait(WAIT_TIMEOUT) == 0
     (stopped,) = guard.lines("stopped")
     assert stopped["instance"] == lab.name("bridge")
+
+
+def test_no_answer_counts_once_the_guard_is_of_another_release(lab: Lab) -> None:
+    guard = lab.behind_guard()
+    lab.secret("db", {})
+    lab.write_config()
+    with (
+        closing(Proxy(guard.address, lab.folder)) as proxy,
+        closing(Swarm(DockerSettings(host=proxy.address))) as swarm,
+    ):
+        assert swarm.nodes()
+        proxy.hook = lambda exchange, _: exchange.headers.update({GUARD_VERSION_KEY: "0.1.0"})
+        with pytest.raises(SwarmUnreachable, match="is not of this release"):
+            swarm.nodes()
+        proxy.hook = pass_through
+        assert swarm.nodes()

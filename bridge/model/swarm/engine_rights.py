@@ -16,7 +16,7 @@ VERSION_PREFIX = r"/v1\.[0-9]+"
 """The prefix of every path, optional only for ``/version``."""
 
 GUARD_VERSION_KEY = "VaultBridgeGuard"
-"""Key that the guard adds to the answer of ``/version``, with its own version."""
+"""Key in the guard's answer to ``/version``, and header of each answer, with its own version."""
 
 GUARD_REFUSAL_PREFIX = "the guard's rule"
 """The start of each error message with which the guard refuses a request."""

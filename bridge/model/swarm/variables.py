@@ -23,7 +23,6 @@ DIGESTS_KEY = "PlaceDigests"
 
 # The other parts of a spec. No variable's name has a `=`.
 COMMAND, HEALTH_CHECK, SETTINGS = "=command", "=health check", "=settings"
-_ANY_PLACE = "*"
 
 
 def variables_of(container: Mapping[str, Any]) -> dict[str, str]:
@@ -47,8 +46,6 @@ def place_digests(task_spec: Mapping[str, Any]) -> str:
     """Return the digests of all places, as one string, which a service's tasks can share."""
     if DIGESTS_KEY in task_spec:
         return str(task_spec[DIGESTS_KEY])
-    if "EnvDigests" in task_spec:  # the guard is of an earlier release, and hides the places
-        return _ANY_PLACE
     container = task_spec.get("ContainerSpec") or {}
     commands = commands_of(container)
     reads = (f"{name} {file}" for name, words in commands.items() for file in files_read_by(words))
@@ -103,7 +100,7 @@ class Place:
         """Return whether a spec with these ``place_digests`` has this part."""
         if any(place_digest(f"{self.name} {file}") in digests for file in self.files):
             return False
-        return self.name == SETTINGS or digests == _ANY_PLACE or place_digest(self.name) in digests
+        return self.name == SETTINGS or place_digest(self.name) in digests
 
 
 def write_places(places: Iterable[Place]) -> str:

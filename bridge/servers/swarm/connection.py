@@ -21,7 +21,7 @@ import docker
 import requests
 from docker.errors import DockerException
 
-from bridge import LEAST_ENGINE_API
+from bridge import LEAST_ENGINE_API, __version__
 from bridge.errors import (
     AnswerLost,
     NameTaken,
@@ -36,6 +36,7 @@ from bridge.model.configuration.settings import DockerSettings, SshAddress
 from bridge.model.swarm.engine_rights import (
     GUARD_ENGINE_HINT,
     GUARD_REFUSAL_PREFIX,
+    GUARD_VERSION_KEY,
     GUARD_WITHOUT_ENGINE,
     SECRETS,
     VERSION,
@@ -112,6 +113,7 @@ class Connection:
         """The engine's API version; empty if it must be negotiated."""
         self._version_confirmed_at = -inf
         """When an answer last confirmed that version, on the boot clock."""
+        self._is_guarded = False
 
     def close(self) -> None:
         """Close the connection; the next request opens another."""
@@ -162,6 +164,7 @@ class Connection:
                     f"a proxy at {self._settings.host} answered for the engine ({detail})"
                 )
             raise self._engine_error(answer.status_code, message)
+        self._require_guard_of_this_release(answer)
         try:
             if right is SECRETS:
                 # It is received now, since only a request can be cancelled. Until it is parsed, the
@@ -257,6 +260,7 @@ class Connection:
                 self._raise_if_guard_cannot_reach_engine(answer)
                 answer.raise_for_status()
                 self._version = self._require_supported_api_version(answer.json())
+                self._is_guarded = GUARD_VERSION_KEY in answer.json()
                 self._version_confirmed_at = boot_clock()
         except _TRANSPORT_ERRORS as error:
             self.close()
@@ -278,6 +282,18 @@ class Connection:
                 " `docker.host`",
             )
         return version
+
+    def _require_guard_of_this_release(self, answer: requests.Response) -> None:
+        """Another release hides other facts, so that a value in use could seem unused.
+
+        Each answer is checked, since a rollback replaces the guard between two requests.
+        """
+        if self._is_guarded and answer.headers.get(GUARD_VERSION_KEY) != __version__:
+            self.close()
+            raise AnswerLost(
+                f"the guard at {self._settings.host} is not of this release, {__version__}",
+                hint="run guard and bridge from one image or package: see docs/how-to/upgrade.md",
+            )
 
     # --- errors ----------------------------------------------------------------------------------
 

@@ -7,7 +7,7 @@ import pytest
 from bridge.cli.adopt_variables import _in_use_and_changed
 from bridge.cli.wait.follow import closing_lines
 from bridge.model.content.payload import Concealed
-from bridge.model.swarm.variables import Place, place_digests, read_places
+from bridge.model.swarm.variables import Place, read_places
 from bridge.model.text.times import timestamp
 from bridge.operate.requests import Operator
 from bridge.operate.variables import (
@@ -156,12 +156,6 @@ def test_the_oldest_task_with_the_value_dates_it():
 def test_a_record_of_the_first_format_opens():
     stored = '[["web", "KEY", "5ca2f1", 5.0]]'
     assert read_places(stored) == (Place(service="web", name="KEY", at=5.0),)
-
-
-def test_a_spec_from_a_guard_that_names_no_places_may_have_any():
-    place = Place(service="web", name="DATABASE_URL")
-    assert place.is_among(place_digests({"EnvDigests": "abcdef", "ContainerSpec": {}}))
-    assert not place.is_among(place_digests({"ContainerSpec": {}}))
 
 
 def test_a_docker_secret_keeps_its_record_until_it_is_made_anew():
