@@ -9,7 +9,6 @@ from bridge.cli.wait.follow import result_as_json
 from bridge.evidence.histories import histories_of
 from bridge.evidence.records import RecordAuthor, records_of_outcome
 from bridge.model.configuration.desired import Retain
-from bridge.model.configuration.probe import Probe
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import ReasonFamily
 from bridge.model.reporting.vitals import HeartbeatRecord
@@ -32,6 +31,7 @@ from tests.support.builders import (
 )
 from tests.support.fakes.cluster import POISON
 from tests.support.one_service import OneService
+from tests.support.pem import NEW, OLD
 from tests.support.status_documents import build_status_documents
 from tests.unit.decide.inputs.fields_shop import ENTRY, Shop
 
@@ -204,11 +204,10 @@ def test_the_log_names_a_value_that_wait_frees_even_if_it_is_pruned_at_once():
 
 def test_a_write_that_changes_nothing_does_not_make_the_one_before_it_tested():
     shop = Shop(ENTRY)
-    shop.patch(MAIL="mail-1")
-    shop.desired = replace(shop.desired, verify=(Probe(services="*"),))
+    shop.patch(MAIL="mail-1", KEY=OLD.cert + OLD.key)
     shop.configure_rollout(skips_unchanged=False)
-    shop.patch(KEY="key-2", MAIL="mail-2")  # no service mounts MAIL
-    shop.patch(KEY="key-2")
+    shop.patch(KEY=NEW.cert + NEW.key, MAIL="mail-2")  # nothing tests MAIL
+    shop.patch(KEY=NEW.cert + NEW.key)
     status = Status(shop.desired, shop.former, shop.plan).documents["secrets/shop_api"]
     assert [each.state for each in status.outcomes[-2:]] == ["done", "unchanged"]
     assert not any(each.tested for each in status.outcomes)

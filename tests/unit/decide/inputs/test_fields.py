@@ -14,12 +14,12 @@ from bridge.model.configuration.desired import (
     Format,
     Mapping,
 )
-from bridge.model.configuration.probe import Probe
 from bridge.model.content.payload import Concealed
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.requests import AdoptionMatch
 from bridge.operate.requests import Operator
 from tests.model.harness.status import Status
+from tests.support.pem import NEW, OLD, THIRD
 from tests.unit.decide.inputs.fields_shop import ENTRY, TREE, Shop
 
 
@@ -280,9 +280,10 @@ def test_render_knows_the_mirrored_fields(shop):
 @pytest.mark.parametrize("entry", [ENTRY, listing("DB", "KEY", "MAIL")], ids=["all", "listed"])
 def test_each_replaced_field_needs_a_test_even_if_no_service_mounts_it(entry):
     shop = Shop(ENTRY if entry is ENTRY else listing("DB", "KEY"))
-    shop.patch(MAIL="mail-1")
-    shop.desired = replace(shop.desired, secrets=(entry,), verify=(Probe(services="*"),))
+    shop.patch(MAIL="mail-1", KEY=OLD.cert + OLD.key)
+    shop.desired = replace(shop.desired, secrets=(entry,))
     shop.configure_rollout(skips_unchanged=False)
+    shop.patch(DB="db-2")  # the first version with these files
 
     def tested_after(**fields):
         """Return the fields whose former values are freed after a test."""
@@ -292,6 +293,6 @@ def test_each_replaced_field_needs_a_test_even_if_no_service_mounts_it(entry):
         assert outcome.is_finished
         return {name for value in outcome.freed for name in value.fields if outcome.tested}
 
-    assert tested_after(KEY="key-2") == {"KEY"}
+    assert tested_after(KEY=NEW.cert + NEW.key) == {"KEY"}
     assert not tested_after(MAIL="mail-2")
-    assert not tested_after(KEY="key-3", MAIL="mail-3")
+    assert not tested_after(KEY=THIRD.cert + THIRD.key, MAIL="mail-3")

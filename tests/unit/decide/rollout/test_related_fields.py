@@ -7,9 +7,8 @@ from dataclasses import replace
 import pytest
 
 from bridge.apply import prechecks
-from bridge.decide.rollout.assessing import status
 from bridge.model.configuration.notification import Receiver
-from bridge.model.configuration.probe import Engine, Precheck, Probe
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.plan import CycleReport
 from bridge.operate.refusal import RequestRefused
 from bridge.report.notifications.problems import cycle_facts
@@ -64,19 +63,6 @@ def test_an_untested_field_does_not_hold_the_tested_one_of_its_write():
         assert result["exit_code"] == 3
         assert "former value of KEY. The new one is untested" in result["text"]
         assert "Do not revoke the former value of KEY." in result["text"]
-
-
-def test_a_failed_verification_that_an_expiry_overrules_is_no_test(monkeypatch):
-    shop = FieldShop(mounts={"api": ("KEY",)})
-    shop.desired = replace(shop.desired, verify=(Probe(services="api", http="http://api"),))
-    shop.refuted.add("api")
-    observe = status.observe_service
-    monkeypatch.setattr(
-        status, "observe_service", lambda *args, **_: observe(*args, baseline_expires=True)
-    )
-    shop.patch(KEY="key-typo")
-    assert shop.files("api") == {"KEY": "key-typo"}
-    assert "untested" in advice(shop)
 
 
 @pytest.mark.parametrize("request_", ["rollback", "pause"])
