@@ -39,7 +39,7 @@ def test_no_order_of_writes_commands_and_deploys_splits_the_pair(seed):
         proxy.seconds_pass(draw.choice([1, 3, 15]))
     for name in ("crt", "key"):
         run_command(proxy, f"resume {name}")
-    last = pair(make_pair("www", ISSUER), password="last")
+    last = pair(make_pair("www.example.net", ISSUER), password="last")
     proxy.write(**last)
     proxy.cycles_come_to_rest()
     assert proxy.files() == last

@@ -276,7 +276,7 @@ def test_a_rollback_leaves_a_key_that_fits():
 @pytest.mark.parametrize("name", ["crt", "key"])
 def test_a_rollback_refuses_an_expired_certificate(name):
     proxy = Proxy(**pair(OLD))
-    proxy.renew(**pair(make_pair("www", ISSUER, days=90)))
+    proxy.renew(**pair(make_pair("www.example.net", ISSUER, days=90)))
     proxy.clock.now = OLD.certificate.not_valid_after_utc.timestamp() + 1
     assert "crt_v1 expired" in proxy.run(f"rollback {name}", code=3)
     assert not proxy.look().operator_requests
