@@ -116,8 +116,8 @@ def wait(
 
     With `--until unused` it names the fields whose former values may be revoked. The write must
     have replaced a value, and added no field, which may be a misspelling. A KV value must also be
-    tested: it has passed a `precheck` or `verify`, or is a certificate that fits its key. Before
-    you revoke a value, pass the number that your write printed as `--version`.
+    tested: it has passed a `precheck`, or is a renewed certificate that fits its key. Before you
+    revoke a value, pass the number that your write printed as `--version`.
 
     Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded, untested, no
     rotation or not finished in time, nothing mirrors the path, or a former database user still has

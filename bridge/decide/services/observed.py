@@ -72,7 +72,6 @@ class ServiceObservation:
     baked_at: float | None = None
     is_past_short_bake: bool = False
     verification: Verification | None = None
-    is_verified: bool = False
     awaits: tuple[Reason, str] | None = None
     refuted: str = ""
     crashing: str = ""
@@ -169,7 +168,7 @@ def _with_verification_result(
     # A result counts only for these very tasks and versions.
     verification = Verification(service.name, tasks | unverified, probe)
     result = context.world.verified.get(verification, VERIFICATION_PENDING)
-    observed = replace(observed, verification=verification, is_verified=bool(result.passed))
+    observed = replace(observed, verification=verification)
     if result.passed is None:
         message = "it is being verified"
         if result.message:

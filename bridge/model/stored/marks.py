@@ -61,7 +61,6 @@ class RollRecord:
         untried: Whether the service is a job or was scaled to 0, so that no task could bake.
             ``before`` is then kept, and the record reopens once the service has tasks.
         skipped: Whether the service already had this version's content, and kept its tasks.
-        verified: Whether the rollout was finished by the result of a ``verify`` probe.
         run: The shortest run, in seconds, after which a task exited with 0 before this rollout; 0
             if its tasks stayed up.
         job: Whether release 0.2.0 guessed that the service is a job. The value is kept in the
@@ -86,7 +85,6 @@ class RollRecord:
     repairs: bool = False
     untried: bool = False
     skipped: bool = False
-    verified: bool = False
     run: float = 0.0
     job: bool = False
     longest_run: float = 0.0
@@ -116,7 +114,7 @@ class RollRecord:
         )
         if self.is_done_and_cannot_reopen:
             details = only_set(repairs=self.repairs, skipped=self.skipped, **numbers, job=self.job)
-            details |= only_set(verified=self.verified, alias=self.left_alias)
+            details |= only_set(alias=self.left_alias)
             return json.dumps({"at": self.at, "done": self.done, **details})
         raw = {
             "before": list(self.before),
@@ -158,7 +156,6 @@ class RollRecord:
             repairs=bool(raw.get("repairs")),
             untried=bool(raw.get("untried")),
             skipped=bool(raw.get("skipped")),
-            verified=bool(raw.get("verified")),
             run=float(raw.get("run", 0.0)),
             job=bool(raw.get("job")),
             longest_run=float(raw.get("longest", 0.0)),

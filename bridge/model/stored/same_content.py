@@ -135,15 +135,6 @@ def has_same_value(one: SecretVersion, other: SecretVersion) -> bool:
     return False
 
 
-def were_bytes_verified(
-    version: SecretVersion, versions: Sequence[SecretVersion], service_id: str
-) -> bool:
-    """Return whether a service has passed ``verify`` on a version, or on one with its bytes."""
-    same = version_ids_with_same_bytes(version, versions)
-    records = (each.records.get(service_id) for each in versions if each.id in same)
-    return any(record and record.verified for record in records)
-
-
 def version_ids_with_same_bytes(newest: SecretVersion, older: Sequence[SecretVersion]) -> set[str]:
     """Return the ids of the versions with exactly the newest version's bytes.
 

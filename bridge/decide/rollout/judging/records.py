@@ -329,12 +329,7 @@ def close_rollout_record(rollout: Assessment, change: SecretChange) -> Annotate:
     why = f"{service.name} runs it and has stayed up"
     if deferred:
         why = f"{service.name} has no task, and its next ones will show whether they work on it"
-    record = replace(
-        change.record,
-        done=timestamp(rollout.context.now),
-        untried=deferred,
-        verified=rollout.observed.is_verified,
-    )
+    record = replace(change.record, done=timestamp(rollout.context.now), untried=deferred)
     put = {ROLL + service.id: record.write()}
     obsolete = {BLOCKED + service.id, WAS_UP + service.id}
     mark = version.quarantines.get(service.id)

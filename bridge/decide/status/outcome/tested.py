@@ -12,7 +12,6 @@ from bridge.decide.versions.use import has_service_run_version
 from bridge.model.configuration.desired import ServiceKind
 from bridge.model.configuration.probe import probe_for
 from bridge.model.cycle.conditions import Condition
-from bridge.model.stored.same_content import were_bytes_verified
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 
@@ -23,7 +22,7 @@ ALL_FIELDS = ""
 def untested_fields(
     version: SecretVersion, fields: Collection[str], condition: Condition, context: Context
 ) -> set[str]:
-    """Return those of a version's fields that neither ``precheck`` nor a service has tested."""
+    """Return those of a version's fields that nothing has tested."""
     untested = set(fields) - version.prechecked
     if version.has_passed_precheck:
         untested.discard(ALL_FIELDS)
@@ -54,22 +53,12 @@ def _tested_files(
 ) -> frozenset[str]:
     """Return those of a service's files that count as tested.
 
-    A health check or a finished run tests no KV value: the check may ask the database while the
-    payment key has a typo.
+    A health check, a ``verify`` probe or a finished run tests no KV value: the check may ask the
+    database while the payment key has a typo.
     """
     if version.leased:
         return files if _has_worked_with_credential(version, service, context) else frozenset()
-    if _has_passed_verify(version, service, context):
-        return files
     return files & files_of_fitting_pairs(version, service, context.swarm, context.now)
-
-
-def _has_passed_verify(version: SecretVersion, service: Service, context: Context) -> bool:
-    """Return whether a probe has passed on these bytes. One that was set up later has not run."""
-    if not probe_for(service.name, context.desired.verify):
-        return False
-    versions = context.swarm.versions_of(version.instance, version.secret)
-    return were_bytes_verified(version, versions, service.id)
 
 
 def _has_worked_with_credential(version: SecretVersion, service: Service, context: Context) -> bool:
