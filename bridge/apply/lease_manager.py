@@ -18,6 +18,7 @@ From twice ``rollout.timeout`` before the credential in use expires, the bridge 
 unchecked, since waiting would cause an outage.
 """
 
+import json
 import time
 from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager, nullcontext
@@ -39,6 +40,7 @@ from bridge.errors import (
 )
 from bridge.model.content.flaws import describe_flaws
 from bridge.model.content.payload import render_files
+from bridge.model.content.written import fields_that_break_a_url
 from bridge.model.cycle.actions import CredentialStep, MintGeneration, TendGeneration
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.reasons import Reason
@@ -53,7 +55,13 @@ from bridge.model.stored.leased import (
 from bridge.model.stored.marks import Quarantine, QuarantineCause, quarantine_label_name
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_nanoseconds, timestamp
-from bridge.model.versions.labels import RETIRING, VersionOrigin, identity_labels, origin_of
+from bridge.model.versions.labels import (
+    PRECHECKED,
+    RETIRING,
+    VersionOrigin,
+    identity_labels,
+    origin_of,
+)
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy, Source
 from bridge.servers.database_login import log_in
 from bridge.servers.rechecks import PeriodicLoginChecks
@@ -295,6 +303,9 @@ class LeaseManager:
         elif action.precheck:
             accepted_by = None if refusal is None else action.precheck
             self._rechecks.remember_login(action.secret, identity, credential.fields, accepted_by)
+            is_misread = any(fields_that_break_a_url(credential.fields, action.content))
+            if accepted_by and action.has_format_worked and not is_misread:
+                labels[PRECHECKED] = json.dumps(sorted(accepted_by.fields))
         if action.aliased and action.source.is_issued_once:
             # Keep the value first: the answer to the creation may be lost.
             self._values.keep(action.docker_name, data)

@@ -103,6 +103,10 @@ def action_to_issue_credential(
         **_labels_counting_past_failures(generations, reason, context),
         **label_of_inherited_users(target.all_versions),
     }
+    has_format_worked = any(
+        version.counts_as_working and version.shape == secret.content.shape
+        for version in target.all_versions
+    )
     requester_labels, requests_after_label = _labels_for_fulfilled_requests(
         target, newest, role, context, rotate=rotate
     )
@@ -119,6 +123,7 @@ def action_to_issue_credential(
         role=role,
         rotate=rotate,
         precheck=secret.login_precheck,
+        has_format_worked=has_format_worked,
         untried=bool(generations)
         and not any(
             is_usable_and_not_expiring_soon(generation, context) for generation in generations

@@ -526,9 +526,7 @@ def estimated_seconds_for_all_rollouts(
     """
     rolls = [change for change in changes if change.kind == ChangeKind.ROLL]
     rollout = desired.rollout
-    prechecked = {
-        secret.name for secret in desired.secrets if secret.prechecks and not secret.leased
-    }
+    prechecked = {secret.name for secret in desired.secrets if secret.prechecks}
     untested = {s.name for s in desired.secrets if not (s.prechecks or s.leased)}
     limit = rollout.max_services_in_flight(len(rolls))
     turns = _Turns(swarm, limit, followers, dict.fromkeys(untested, rollout.bake))

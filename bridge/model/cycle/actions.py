@@ -179,6 +179,8 @@ class MintGeneration:
         role: For static roles: the role whose password is mirrored; otherwise empty.
         rotate: For static roles: whether Vault rotates the role first.
         precheck: The database that the credential must log in to first; None for no precheck.
+        has_format_worked: Whether a generation with these content rules has worked. No login tests
+            a new template.
         untried: Whether to use the credential even if the precheck cannot run, because services
             would otherwise have none.
         aliased: Whether the value is kept in memory for the secret's aliases.
@@ -199,6 +201,7 @@ class MintGeneration:
     role: str = ""
     rotate: bool = False
     precheck: Precheck | None = None
+    has_format_worked: bool = False
     untried: bool = False
     aliased: bool = False
     issuer: str = ""

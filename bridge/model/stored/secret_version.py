@@ -237,7 +237,7 @@ class SecretVersion:
         """Whether prechecks have accepted each field that differs from the version that worked."""
         record = self.fields
         if not (self.prechecked and record):
-            return False
+            return bool(self.prechecked) and self.identity.source.leased  # its login is all of it
         changed = {*record.replaced, *record.uncompared, *record.added}.intersection(record.dates)
         return changed <= self.prechecked
 

@@ -24,6 +24,7 @@ from bridge.model.text.times import timestamp
 from bridge.model.versions.labels import (
     ACCESSOR,
     LEASE,
+    PRECHECKED,
     QUARANTINE,
     RETIRING,
     ROLE,
@@ -388,6 +389,12 @@ def test_credential_whose_precheck_cannot_run_is_revoked(monkeypatch: pytest.Mon
     assert (revoked, labels) == (["made"], {})
 
 
+@pytest.mark.parametrize(("answer", "passed"), [("", True), (UNKNOWN, False), ("refused", False)])
+def test_only_an_accepted_login_has_passed_its_precheck(monkeypatch, answer, passed):
+    _, labels = _prechecked(monkeypatch, answer, untried=True)
+    assert (PRECHECKED in labels) == passed
+
+
 def _prechecked(
     monkeypatch: pytest.MonkeyPatch, answer: str | VaultRefused, *, untried: bool
 ) -> tuple[list[str], dict[str, str]]:
@@ -406,7 +413,9 @@ def _prechecked(
         return answer
 
     monkeypatch.setattr("bridge.apply.lease_manager.log_in", log_in)
-    action = replace(_issue_action(DYNAMIC), precheck=PRECHECK, untried=untried)
+    action = replace(
+        _issue_action(DYNAMIC), precheck=PRECHECK, untried=untried, has_format_worked=True
+    )
     with suppress(VaultRefused):
         scene.lease_manager().issue(action)
     return revoked, scene.created
