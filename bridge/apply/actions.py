@@ -26,7 +26,12 @@ from bridge.apply.contents import (
     labels_naming_equal_secrets,
     stored_files,
 )
-from bridge.apply.damage import RenderedVersion, assess_damage, broken_by_template
+from bridge.apply.damage import (
+    RenderedVersion,
+    assess_damage,
+    broken_by_template,
+    keys_beside_earlier_versions,
+)
 from bridge.apply.key_labels import KeyLabeller
 from bridge.apply.label_copies import SwarmWithLabelCopies
 from bridge.apply.lease_manager import LeaseManager
@@ -371,7 +376,9 @@ class Applier:
         if isinstance(prechecked, Outcome):
             return prechecked
         labels = {**action.labels, **lease_labels, **damage.labels, **prechecked}
-        labels[KEYS] = write_keys(version.keys)
+        earlier = action.earlier_content.versions
+        keys = keys_beside_earlier_versions(version, earlier, self._read_version)
+        labels[KEYS] = write_keys(keys)
         return self._create_secrets_with_history_labels(
             action, version, labels, comparer, contained
         )

@@ -14,7 +14,12 @@ from bridge.apply.contents import FileContents
 from bridge.apply.version_reader import ReadVersion, field_names_in_vault, read_kv_fields
 from bridge.errors import ContentRefused
 from bridge.model.configuration.desired import Content
-from bridge.model.content.certificates import certificate_flaws, has_pem, public_keys_in
+from bridge.model.content.certificates import (
+    Presentation,
+    certificate_flaws,
+    has_pem,
+    public_keys_in,
+)
 from bridge.model.content.fields import (
     fields_as_strings,
     leaves_of,
@@ -23,7 +28,14 @@ from bridge.model.content.fields import (
 )
 from bridge.model.content.flaws import BROKEN_PEM, DamageSign, Flaw, flaw_warning, flaws_of
 from bridge.model.content.payload import Concealed, fields_used, leaves_used, render_files
-from bridge.model.content.public_keys import NO_KEYS, KeysByFile, broken_halves, no_longer_loadable
+from bridge.model.content.public_keys import (
+    NO_KEYS,
+    FileKeys,
+    KeysByFile,
+    broken_halves,
+    no_longer_loadable,
+)
+from bridge.model.content.written import fields_that_break_a_url
 from bridge.model.stored.docker_secret import StoredFile
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import FLAWS, WARNED
@@ -67,6 +79,11 @@ class RenderedVersion:
         files = _without_docker_templates(self.files, self.content)
         return public_keys_in(files) if len(files) == len(self.files) else None
 
+    def presentation(self, file: str) -> Presentation:
+        """Return the names and the chains of a file's certificates."""
+        texts = fields_as_strings(leaves_of(self.fields)).values()
+        return Presentation.of(self.files[file], texts)
+
     def certificate_flaws(self, now: float) -> list[Flaw]:
         """Return the flaws of its certificates and keys."""
         flaws = certificate_flaws(_without_docker_templates(self.files, self.content), now)
@@ -109,11 +126,56 @@ def assess_damage(
     held = _vanished_fields(leaves, version.content, predecessors, read)
     held += _new_field_flaws(flaws, leaves, predecessors, read, has_same_bytes)
     in_use = predecessors[-1] if predecessors else None
+    held += _newly_broken_urls(version, in_use, read) if in_use else []
     damage = Damage()
+    lost_names: list[Flaw] = []
     if has_pem(version.files):
         damage = _damage_to_certificates(version, in_use, read, now, is_approved=is_approved)
+        lost_names = _lost_names(version, in_use, read) if in_use else []
     held = [*held, *damage.held] or _losses(version, in_use)
+    held += lost_names
     return replace(damage, flaws=[*flaws, *damage.flaws], held=held)
+
+
+def _newly_broken_urls(
+    version: RenderedVersion, in_use: SecretVersion, read: ReadVersion
+) -> list[Flaw]:
+    """Some programs read such URLs. So a field passes if it had such a character in ``in_use``."""
+    names = set(fields_that_break_a_url(version.fields, version.content))
+    if names and (former := read_kv_fields(in_use, read)):
+        names.difference_update(fields_that_break_a_url(former, version.content))
+    return [Flaw(sign=DamageSign.BREAKS_URL, file="", field=name) for name in sorted(names)]
+
+
+def keys_beside_earlier_versions(
+    version: RenderedVersion, earlier: Sequence[SecretVersion], read: ReadVersion
+) -> KeysByFile | None:
+    """Return a version's keys, with ``is_renewal``. Raises ``VaultError``.
+
+    Each version that has worked counts, since tasks stay up on a staging CA's certificate too.
+
+    Args:
+        earlier: The secret's versions, newest first.
+    """
+    keys = version.keys
+    worked = [each for each in earlier if each.counts_as_working]
+    if not (keys and worked and any(each.certificates for each in keys.values())):
+        return keys
+    formers = [_rendered_as_in_use(version, v, read_kv_fields(v, read) or {}) for v in worked]
+
+    def is_renewal(file: str, own: FileKeys) -> bool:
+        before = (worked[0].keys or {}).get(file, NO_KEYS)
+        is_repeated = (own.certificates, own.expires) == (before.certificates, before.expires)
+        if is_repeated and not before.is_renewal:
+            return False
+        new = version.presentation(file)
+        renews_all = all(new.renews(former.presentation(file)) for former in formers if former)
+        return renews_all and (is_repeated or formers[0] is not None)
+
+    return {
+        file: replace(own, is_renewal=is_renewal(file, own)) if own.certificates else own
+        for file, own in keys.items()
+    }
 
 
 def _damage_to_certificates(
@@ -151,6 +213,19 @@ def _new_certificate_flaws(
     # Its files are unknown, since its template was another. Its fields and its label remain.
     known = _signs_in_fields(former_fields, now)
     return [f for f in found if f.sign not in known and f.text not in (in_use.flaws or "")]
+
+
+def _lost_names(version: RenderedVersion, in_use: SecretVersion, read: ReadVersion) -> list[Flaw]:
+    former = _rendered_as_in_use(version, in_use, read_kv_fields(in_use, read) or {})
+    if former is None:
+        return []  # it goes out as untested
+    flaws = []
+    for file in version.files:
+        new = version.presentation(file)
+        if new.names:  # other signs describe a file that presents no leaf
+            lost = new.lost_names(former.presentation(file))
+            flaws += [Flaw(sign=DamageSign.NAME_LOST, file=file, lost_name=name) for name in lost]
+    return flaws
 
 
 def _losses(version: RenderedVersion, in_use: SecretVersion | None) -> list[Flaw]:

@@ -43,7 +43,13 @@ class Pair:
 
 
 def make_pair(
-    name: str, issuer: Pair | None = None, *, ca: bool = False, days: float = 30, key: Any = None
+    name: str,
+    issuer: Pair | None = None,
+    *,
+    ca: bool = False,
+    days: float = 30,
+    key: Any = None,
+    also: tuple[str, ...] = (),
 ) -> Pair:
     """Return a certificate that expires in ``days``; without an issuer it is self-signed."""
     key, now = key or ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
@@ -56,8 +62,14 @@ def make_pair(
         not_valid_before=now - timedelta(days=100),
         not_valid_after=now + timedelta(days=days),
     ).add_extension(x509.BasicConstraints(ca=ca, path_length=None), critical=True)
+    signer = (issuer.private_key if issuer else key).public_key()
+    for key_id in (
+        x509.SubjectKeyIdentifier.from_public_key(key.public_key()),
+        x509.AuthorityKeyIdentifier.from_issuer_public_key(signer),
+    ):
+        builder = builder.add_extension(key_id, critical=False)
     if not ca:
-        names = x509.SubjectAlternativeName([x509.DNSName(name)])
+        names = x509.SubjectAlternativeName(list(map(x509.DNSName, (name, *also))))
         builder = builder.add_extension(names, critical=False)
     return Pair(builder.sign(issuer.private_key if issuer else key, SHA256()), key)
 

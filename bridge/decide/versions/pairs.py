@@ -72,14 +72,15 @@ def files_of_fitting_pairs(
     """Return a version's files that are just a certificate or key whose other half fits.
 
     The other half is in the version, or in another of the service's secrets. A file that is made
-    of more fields than halves is left out, since one of those may be a password. An expired
-    certificate fits nothing.
+    of more fields than halves is left out, since one of those may be a password. A certificate
+    fits nothing if it has expired, or if clients may refuse it, as one from a staging CA.
     """
     if not (version.keys and version.fields):
         return set()
     own = {(version.secret, file): keys for file, keys in version.keys.items()}
     of_service = _keys_after(files_of_service(service, swarm), {}) | own
     paired = paired_keys({file: k for file, k in of_service.items() if now < (k.expires or inf)})
+    paired.difference_update(*(k.certificates for k in of_service.values() if not k.is_renewal))
     fitting = set()
     for file, keys in version.keys.items():
         fields = version.fields.files.get(file, version.fields.dates)

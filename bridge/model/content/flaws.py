@@ -48,6 +48,11 @@ class DamageSign(Enum):
     NO_KEY = "no longer has a readable private key, or has it quoted or inside other text"
     NO_PEM = "no longer has a PEM block, or has it quoted, indented or damaged"
     EXPIRED = "has a certificate that has expired"
+    NAME_LOST = "has a certificate that is no longer valid for"
+    BREAKS_URL = (
+        "has a character that breaks its URL, such as `/`, `@` or a newline (write"
+        " `| trim | urlencode` after it in the template)"
+    )
 
 
 BROKEN_PEM = frozenset(
@@ -63,12 +68,14 @@ class Flaw:
     Attributes:
         field: The damaged field's name; None if only the rendered file shows the damage.
         is_raw: Whether the file is that field alone.
+        lost_name: For ``NAME_LOST``: a name that the former certificate showed to each client.
     """
 
     sign: DamageSign
     file: str
     field: str | None = None
     is_raw: bool = False
+    lost_name: str = ""
 
     @property
     def text(self) -> str:
@@ -78,6 +85,8 @@ class Flaw:
         else:
             subject = f"the field {self.field[:_LONGEST_NAME]!r}"
         text = f"{subject} {self.sign.value}"
+        if self.lost_name:
+            text += f" {self.lost_name[:_LONGEST_NAME]!r}"
         if self.sign == DamageSign.REPLACED and self.is_raw:
             text += " (a binary value needs base64 in Vault, and `decode: base64`)"
         return text

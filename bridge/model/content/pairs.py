@@ -29,10 +29,16 @@ _ML_DSA_WITH_SEED_AND_EXPANSION = re.compile(
     re.DOTALL,
 )
 
+_Party = tuple[x509.Name, bytes | None]
+"""A subject or an issuer: its name, and the id of its key if the certificate has that."""
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class _Certificate:
     public_key: str
+    subject: _Party
+    issuer: _Party
+    names: frozenset[str]
     expires: float
     is_authority: bool
     is_self_issued: bool
@@ -43,10 +49,7 @@ def keys_in_file(blocks: Sequence[Block], *, are_bare: bool) -> FileKeys:
     """Return the public keys of a file's private keys, and of the certificates that it presents."""
     certificates = _certificates_in(blocks)
     private_keys = _private_keys_in(blocks, only_first=are_bare)
-    if are_bare:  # OpenSSL and Go take the first of each
-        presented = [c for c in certificates if c.is_first_in_file]
-    else:  # the order of fields, as in JSON, means nothing
-        presented = [c for c in certificates if not c.is_authority or c.public_key in private_keys]
+    presented = _presented_among(certificates, private_keys, are_bare=are_bare)
     is_bundle = len(certificates) > 1 and all(c.is_authority for c in presented)
     return FileKeys(
         certificates=tuple(dict.fromkeys(c.public_key for c in presented)),
@@ -55,6 +58,37 @@ def keys_in_file(blocks: Sequence[Block], *, are_bare: bool) -> FileKeys:
         is_self_signed=any(c.is_self_issued for c in presented),
         loadable=loadable_kinds(blocks) if are_bare else (),
     )
+
+
+def _presented_among(
+    certificates: Sequence[_Certificate], private_keys: Sequence[str], *, are_bare: bool
+) -> list[_Certificate]:
+    if are_bare:  # OpenSSL and Go take the first of each
+        return [c for c in certificates if c.is_first_in_file]
+    # The order of fields, as in JSON, means nothing.
+    return [c for c in certificates if not c.is_authority or c.public_key in private_keys]
+
+
+def names_and_chains(
+    blocks: Sequence[Block], beside: Sequence[Block], *, are_bare: bool
+) -> tuple[set[str], list[list[_Party]]]:
+    """Return the names that a file's certificates are valid for, and the issuers above each.
+
+    Args:
+        beside: Further blocks, which may have the rest of a chain.
+    """
+    own = _certificates_in(blocks)
+    presented = _presented_among(own, _private_keys_in(blocks), are_bare=are_bare)
+    known = [*own, *_certificates_in(beside)]
+    chains = []
+    for certificate in presented:
+        chain = [certificate.issuer]
+        for name, key_id in chain:  # it grows up to the root
+            parents = (c for c in known if c.subject[0] == name and not c.is_self_issued)
+            issuers = (c.issuer for c in parents if key_id in (None, c.subject[1]))
+            chain.extend([issuer for issuer in issuers if issuer not in chain][:1])
+        chains.append(chain)
+    return {name for c in presented if not c.is_authority for name in c.names}, chains
 
 
 def files_with_expired_certificate(blocks: Mapping[str, Sequence[Block]], now: float) -> list[str]:
@@ -82,9 +116,14 @@ def _certificates_in(blocks: Sequence[Block]) -> list[_Certificate]:
         # (I6). It warns of some public roots, which break today's rules.
         with suppress(Exception), warnings.catch_warnings(action="ignore"):
             certificate = x509.load_der_x509_certificate(block.der or b"")
+            public_key = _digest_of(certificate.public_key())
+            subject, issuer = _subject_and_issuer(certificate, public_key)
             certificates.append(
                 _Certificate(
-                    public_key=_digest_of(certificate.public_key()),
+                    public_key=public_key,
+                    subject=subject,
+                    issuer=issuer,
+                    names=_names_of(certificate),
                     expires=certificate.not_valid_after_utc.timestamp(),
                     is_authority=_is_authority(certificate),
                     is_self_issued=certificate.subject == certificate.issuer,
@@ -92,6 +131,28 @@ def _certificates_in(blocks: Sequence[Block]) -> list[_Certificate]:
                 )
             )
     return certificates
+
+
+def _subject_and_issuer(certificate: x509.Certificate, public_key: str) -> tuple[_Party, _Party]:
+    """A CA that is set up anew may have its former name, but has another key."""
+    own_id = issuer_id = None
+    for extension in certificate.extensions:
+        if isinstance(extension.value, x509.SubjectKeyIdentifier):
+            own_id = extension.value.key_identifier
+        elif isinstance(extension.value, x509.AuthorityKeyIdentifier):
+            issuer_id = extension.value.key_identifier
+    if certificate.subject == certificate.issuer:
+        issuer_id = issuer_id or own_id or public_key.encode()
+    return (certificate.subject, own_id), (certificate.issuer, issuer_id)
+
+
+def _names_of(certificate: x509.Certificate) -> frozenset[str]:
+    """Return its alternative names. Clients read the common name only if there are none."""
+    for extension in certificate.extensions:
+        if isinstance(extension.value, x509.SubjectAlternativeName):
+            return frozenset(str(name.value).lower() for name in extension.value)
+    common = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+    return frozenset(str(name.value).lower() for name in common)
 
 
 def _private_keys_in(blocks: Sequence[Block], *, only_first: bool = False) -> list[str]:

@@ -39,6 +39,8 @@ class FileKeys:
         expires: When the last of those certificates ends, seconds since the epoch; None for a
             bundle of CAs, which outlives its first.
         loadable: The kinds that OpenSSL or ssh can load; none if the blocks are embedded.
+        is_renewal: False if clients that accept an earlier version's certificate may refuse this
+            one: it has lost a name or has another root, or the two could not be compared.
     """
 
     certificates: tuple[str, ...] = ()
@@ -46,6 +48,7 @@ class FileKeys:
     expires: float | None = None
     is_self_signed: bool = False
     loadable: tuple[Loadable, ...] = ()
+    is_renewal: bool = True
 
     @property
     def public_keys(self) -> set[str]:
@@ -78,6 +81,7 @@ def read_keys(text: str) -> KeysByFile | None:
                 expires=None if raw["expires"] is None else float(raw["expires"]),
                 is_self_signed=bool(raw["is_self_signed"]),
                 loadable=tuple(map(Loadable, raw["loadable"])),
+                is_renewal=bool(raw.get("is_renewal", True)),
             )
             for file, raw in json.loads(text).items()
         }
