@@ -1,6 +1,7 @@
 """The key ``precheck`` of a secret or a tree."""
 
 import math
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -33,6 +34,11 @@ _SQL = tuple(
 )
 _DATABASES = (*_SQL, "redis", "rediss")
 
+_SSLMODE_OPTIONS = {f"sslmode={mode}": mode for mode in Tls}
+"""The only queries that the URL of a database may have."""
+
+_HEADER_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)
+
 _SCHEMES_BY_KEY = {
     "sslmode": _SQL,
     "ca_file": (*_SQL, "rediss", "https"),
@@ -63,8 +69,10 @@ def _validate_url(value: str) -> str:
     parts = urlsplit(value)
     server = parts._replace(netloc=parts.netloc.rpartition("@")[2]) if user else parts
     split_url(server.geturl(), example, _DATABASES, "or name one")
-    if parts.query or parts.fragment:
-        raise url_error(example, "leave out the options")
+    modes = _SSLMODE_OPTIONS if scheme in _SQL else ()
+    if parts.fragment or parts.query not in ("", *modes):
+        but = f", except for one `sslmode` of {', '.join(Tls)}" if modes else ""
+        raise url_error(example, f"leave out the options{but}")
     if "," in server.netloc:
         raise url_error(example, "name one host, the primary")
     if scheme not in _SQL and not (parts.path.strip("/") or "0").isdecimal():
@@ -86,6 +94,8 @@ def _fields_read_by(headers: Mapping[str, str]) -> tuple[str, ...]:
 
 
 def _validate_headers(headers: dict[str, str]) -> dict[str, str]:
+    if not all(map(_HEADER_NAME.fullmatch, headers)):
+        raise ValueError("the name of a header has no space or colon, as in `X-Api-Key`")
     if not _fields_read_by(headers):
         raise ValueError("a header must have a field to test, as in `Bearer {{ key }}`")
     return headers
@@ -114,9 +124,10 @@ class Login(ModelWithRules):
     """For an API: the headers of the GET request. Each is a template, as in
     `{Authorization: "Bearer {{ key }}"}`.
     """
-    sslmode: Literal["disable", "prefer", "require", "verify-full"] | None = None
-    """For PostgreSQL and MySQL: TLS mode of the connection, as in libpq. Default: `verify-full`
-    with a `ca_file`, else `prefer`.
+    sslmode: Literal["disable", "prefer", "require", "verify-ca", "verify-full"] | None = None
+    """For PostgreSQL and MySQL: TLS mode of the connection, as in libpq. The URL may have it
+    instead, as `?sslmode=require`. Default: `verify-full` with a `ca_file`, else `prefer`. Only
+    `disable` allows a password in clear text.
     """
     ca_file: Text | None = None
     """PEM file of a private CA."""
@@ -142,6 +153,24 @@ class Login(ModelWithRules):
             yield ("user_field",), "the URL has a user already: keep one of the two"
         if scheme not in _DATABASES and not given.get("headers"):
             yield (), 'an API needs `headers`, as in `{Authorization: "Bearer {{ key }}"}`'
+        if scheme in _SQL:
+            yield from _tls_errors(given)
+
+
+def _sslmode_in(url: str) -> Tls | None:
+    return _SSLMODE_OPTIONS.get(urlsplit(url).query)
+
+
+def _tls_errors(section: Mapping[str, Any]) -> KeyErrors:
+    """Yield the errors of settings that would seem to verify a server, but would not."""
+    in_url, mode = _sslmode_in(str(section["url"])), section.get("sslmode")
+    if in_url and mode not in (None, in_url):
+        yield ("sslmode",), "the URL has another `sslmode`: keep one of the two"
+    mode = mode or in_url
+    if mode == Tls.VERIFY_CA and not section.get("ca_file"):
+        yield (), "`verify-ca` needs a `ca_file`, since anybody gets a certificate of a public CA"
+    if mode in (Tls.DISABLE, Tls.PREFER) and section.get("ca_file"):
+        yield ("ca_file",), f"`{mode}` verifies no certificate: leave out `sslmode`, or this key"
 
 
 def _as_sections(value: object) -> list[Any]:
@@ -191,12 +220,13 @@ def _precheck_of(login: Login, folder: Path, field: str | None, *, is_issued: bo
     parts = urlsplit(login.url)
     engine, port = _SCHEMES[parts.scheme]
     verifies = login.ca_file or parts.scheme == "rediss"
+    sslmode = login.sslmode or (_sslmode_in(login.url) if parts.scheme in _SQL else None)
     every = login.interval if is_issued else login.every
     server = Precheck(
         engine=engine,
         host=parts.hostname or "",
         port=parts.port or port,
-        tls=Tls(login.sslmode or (Tls.VERIFY_FULL if verifies else Tls.PREFER)),
+        tls=Tls(sslmode or (Tls.VERIFY_FULL if verifies else Tls.PREFER)),
         ca_file=resolve_path_in_folder(folder, login.ca_file),
         every=math.inf if every == NEVER else float(every),
     )

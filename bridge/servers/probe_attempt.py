@@ -10,7 +10,7 @@ from collections.abc import Mapping
 import requests
 
 from bridge.model.configuration.probe import Probe
-from bridge.servers.tls import TlsAdapter, client_context, tls_failure_reason
+from bridge.servers.tls import TlsAdapter, UnusablePem, client_context, tls_failure_reason
 
 
 class ProbeAttempt:
@@ -81,6 +81,8 @@ def request_status(
                 url, headers=headers, timeout=timeout, allow_redirects=False, stream=True
             ) as answer:
                 return answer.status_code
+        except UnusablePem as error:
+            return str(error.strerror)
         except requests.exceptions.SSLError as error:
             return f"the certificate of its URL is not accepted ({tls_failure_reason(error)})"
         except requests.exceptions.Timeout:

@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from bridge.errors import VaultRefused
-from bridge.model.configuration.probe import Engine, Precheck
+from bridge.model.configuration.probe import Engine, Precheck, Tls
 from bridge.servers.database_login import log_in, why_database_is_unreachable
+from bridge.servers.prechecks import try_value
 from tests.support.processes import Server, eventually, free_port
 
 pytestmark = pytest.mark.backends
@@ -94,7 +95,7 @@ def test_a_user_that_only_the_poolers_file_has_is_not_accepted(pgbouncer, postgr
 
 @pytest.mark.parametrize("auth_type", ["scram-sha-256", "md5", "plain"])
 def test_a_wrong_password_is_refused(pgbouncer, auth_type):
-    precheck = pgbouncer('"pooled" "other"', auth_type=auth_type)
+    precheck = replace(pgbouncer('"pooled" "other"', auth_type=auth_type), tls=Tls.DISABLE)
     assert "authentication failed" in log_in(precheck, LOGIN)
 
 
@@ -111,3 +112,16 @@ def test_the_poolers_own_errors_prove_nothing(pgbouncer, settings, database):
     precheck = replace(pgbouncer(**settings), database=database)
     with pytest.raises(VaultRefused):
         log_in(precheck, LOGIN, worked_before=True)
+
+
+def test_no_password_goes_out_in_clear_text_unasked(pgbouncer):
+    precheck = pgbouncer('"pooled" "c4n4ry"', auth_type="plain")
+    assert "in clear text" in try_value(precheck, LOGIN).message
+    assert try_value(replace(precheck, tls=Tls.DISABLE), LOGIN) is None
+
+
+def test_a_full_pooler_is_busy_and_an_unknown_database_is_an_answer(pgbouncer):
+    full = try_value(pgbouncer(max_client_conn=0), LOGIN)
+    unknown = replace(pgbouncer('"pooled" "c4n4ry"'), database="unknown")
+    assert (full.is_refusal, full.is_answer) == (False, False)
+    assert try_value(unknown, LOGIN).is_answer

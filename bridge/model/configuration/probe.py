@@ -94,6 +94,7 @@ class Tls(StrEnum):
     DISABLE = "disable"
     PREFER = "prefer"
     REQUIRE = "require"
+    VERIFY_CA = "verify-ca"
     VERIFY_FULL = "verify-full"
 
 

@@ -38,7 +38,9 @@ def test_a_precheck_is_read_from_a_url_or_a_mapping(tmp_path: Path) -> None:
     "url",
     [
         f"postgresql://admin:{CANARY}@db/shop",
-        "postgresql://db/shop?sslmode=verify-full",
+        "postgresql://db/shop?sslmode=verify-full&host=other",
+        "postgresql://db/shop?sslmode=allow",
+        "redis://cache?sslmode=require",
         "postgresql://one,two/shop",
         "oracle://db/shop",
     ],
@@ -111,6 +113,13 @@ def test_every_is_no_part_of_the_digest_that_0_12_0_stored(tmp_path, key, second
     assert digest_of_prechecks(prechecks) == "3acfc60d53e7ec2a"
 
 
+@pytest.mark.parametrize("mode", ["require", "verify-ca", "verify-full"])
+def test_the_url_may_have_the_sslmode(tmp_path, mode):
+    in_url = f"{{url: 'postgresql://db/shop?sslmode={mode}', ca_file: ca.pem}}"
+    (precheck,) = Read(tmp_path)(_kv(in_url)).desired.secrets[0].prechecks
+    assert (precheck.tls, precheck.database) == (mode, "shop")
+
+
 def test_each_path_of_a_tree_has_its_precheck(tmp_path: Path) -> None:
     tree = "{kv: {mount: s, prefix: t}, name: 't_{path}', field: pw, precheck: 'redis://cache'}"
     desired = Read(tmp_path)(f"{BASE}trees: [{tree}]\n").desired
@@ -130,6 +139,10 @@ def test_each_path_of_a_tree_has_its_precheck(tmp_path: Path) -> None:
         (_kv("{url: 'redis://cache', sslmode: require}"), "not for redis://"),
         (_kv("{url: 'mysql://shop@db', user_field: u}"), "has a user already"),
         (_kv("{url: 'mysql://shop@db', interval: 5s}"), "is for `database`"),
+        (_kv("{url: 'https://api/me', headers: {'X-Key:': '{{ pw }}'}}"), "no space or colon"),
+        (_kv("{url: 'mysql://db?sslmode=require', sslmode: disable}"), "keep one of the two"),
+        (_kv("'mysql://db?sslmode=verify-ca'"), "needs a `ca_file`"),
+        (_kv("{url: 'mysql://db', sslmode: prefer, ca_file: ca.pem}"), "verifies no certificate"),
         (_kv("{url: 'mysql://shop@db', every: 0}"), "or `never`"),
         (_prechecked("{url: 'mysql://db', every: 5m}"), "write `interval`"),
         (_prechecked("'mysql://shop@db'"), "Vault makes the user"),
