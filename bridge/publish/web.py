@@ -27,11 +27,8 @@ LISTEN_RETRY_SECONDS = 5.0
 THREAD_EXIT_TIMEOUT = 3.0
 """Seconds to wait for the server's thread to exit."""
 
-_CHALLENGES = (
-    ("www-authenticate", "Bearer"),
-    ("www-authenticate", 'Basic realm="vault-bridge", charset="UTF-8"'),
-)
-"""One header for each scheme: Chromium reads text after a comma as part of the first scheme."""
+_BEARER = "www-authenticate", "Bearer"
+_BASIC = "www-authenticate", 'Basic realm="vault-bridge", charset="UTF-8"'
 
 _MISDIRECTED = (
     "ask by an address, by localhost or by the name in `http.listen`, or set `http.token_file`:"
@@ -178,7 +175,7 @@ class _Listener:
                 and not token().accepts(headers.get("authorization", ""))
             ):
                 denied = HttpResponse.of_text("a token is needed, see `http.token_file`", 401)
-                return replace(denied, headers=_CHALLENGES)
+                return replace(denied, headers=_challenges_for(headers))
             page = self._pages.get(path)
             if page is None:
                 return HttpResponse.of_text("there is nothing here", 404)
@@ -210,6 +207,15 @@ class _Listener:
                 Event.HTTP_FAILED,
                 message=f"{message}: see `http`; it is tried again every few seconds",
             )
+
+
+def _challenges_for(headers: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
+    """Return one header for each scheme: Chromium reads all after a comma as part of the first."""
+    if "x-requested-with" in headers and "authorization" in headers:
+        # The page refreshes itself with a former token. On `Basic` the browser would open its
+        # dialog, and the page would see only a request that never ends.
+        return (_BEARER,)
+    return _BEARER, _BASIC
 
 
 _ALL_INTERFACES = frozenset(("0.0.0.0", "::"))  # noqa: S104 - compared, and not listened on

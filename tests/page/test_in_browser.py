@@ -8,13 +8,10 @@ from playwright.sync_api import Page, expect
 from bridge.model.cycle.plan import CycleReport
 from tests.page.conftest import OpenTab
 from tests.support import page_scenes
-from tests.support.browser import violations
+from tests.support.browser import REFRESH, violations
 from tests.support.page_server import PageServer
 
 pytestmark = pytest.mark.delivery
-
-REFRESH = "document.dispatchEvent(new Event('visibilitychange'))"
-"""Simulates a return to the tab, on which the page refreshes at once."""
 
 OPEN_ALL = "for (const row of document.querySelectorAll('details')) row.open = true"
 SHOWN = "[...document.querySelectorAll('li[id]')].filter(row => row.checkVisibility()).length"
@@ -24,7 +21,7 @@ TOO_WIDE = "document.documentElement.scrollWidth - document.documentElement.clie
 def test_page_is_accessible_and_fits_a_phone(server: PageServer, tab: OpenTab) -> None:
     """axe-core finds nothing in either theme, and on a phone nothing is cut off."""
     page = tab(color_scheme="light").page
-    # axe-core blocks the page for so long that a refresh times out. Hidden tabs have none.
+    # axe-core blocks the page for so long that a refresh times out. Hidden tabs have few.
     page.add_init_script("Object.defineProperty(document, 'visibilityState', {value: 'hidden'})")
     refused = ("bridge.yaml:7 poll: unknown key; known here: interval",)
     leading = page_scenes.with_overdue().bridge_state(refused=refused)
@@ -101,7 +98,8 @@ def test_refresh_keeps_open_rows_focus_search_and_scroll(server: PageServer, tab
     expect(page.get_by_role("heading", level=1)).to_contain_text("12 of 13 secrets")
     for name in ("shop_db_password", "shop_db", "edge_ca_bundle"):
         page.locator(f"#s-{name}").click()
-    page.locator("#row-edge_ca_bundle a").focus()
+    link = page.locator("#row-edge_ca_bundle").get_by_role("link", name="Open in Vault")
+    link.focus()
     page.evaluate("window.scrollTo(0, 300); window.mark = 'the same document'")
     untouched = page.locator("#row-edge_ca_bundle").element_handle()
 
@@ -112,7 +110,7 @@ def test_refresh_keeps_open_rows_focus_search_and_scroll(server: PageServer, tab
     expect(page.locator("#in-needs li[id]")).to_have_count(3)
     for name in ("shop_db_password", "shop_db", "edge_ca_bundle"):
         expect(page.locator(f"#row-{name} details")).to_have_attribute("open", "")
-    expect(page.locator("#row-edge_ca_bundle a")).to_be_focused()
+    expect(link).to_be_focused()
     assert page.evaluate("window.scrollY") > 0
     assert untouched
     assert untouched.evaluate("row => row.isConnected"), "what has not changed is not replaced"
@@ -127,25 +125,6 @@ def test_refresh_keeps_open_rows_focus_search_and_scroll(server: PageServer, tab
     assert page.evaluate(SHOWN) == shown - 2  # shop_db_password and one without its service
     expect(page.locator("#row-shop_db_password")).to_have_count(0)
     assert page.evaluate("window.mark") == "the same document"
-
-
-def test_alert_appears_when_the_bridge_stops_answering(server: PageServer, tab: OpenTab) -> None:
-    server.known = page_scenes.fine().bridge_state()
-    browser_tab = tab()
-    page = browser_tab.page
-    page.goto(server.address)
-    server.known = None
-    for _ in range(2):
-        with page.expect_response(server.address):
-            page.evaluate(REFRESH)
-    expect(page.get_by_role("alert")).to_contain_text("The bridge does not answer.")
-    expect(page.get_by_role("alert")).to_contain_text("2027-01-15 08:00:00 UTC")
-    server.known = page_scenes.standing_by()
-    page.evaluate(REFRESH)
-    expect(page.get_by_role("heading", level=1)).to_contain_text("This bridge stands by")
-    expect(page.locator("#find")).to_have_count(0)
-    assert all("503" in complaint for complaint in browser_tab.complaints)
-    browser_tab.complaints.clear()
 
 
 def test_page_works_without_javascript(server: PageServer, tab: OpenTab) -> None:

@@ -12,6 +12,9 @@ from playwright.sync_api import Browser, BrowserContext, Page, sync_playwright
 
 CHROMIUM = shutil.which("chromium") or ""
 
+REFRESH = "document.dispatchEvent(new Event('visibilitychange'))"
+"""Simulates a return to the tab, on which the page refreshes at once."""
+
 
 @contextmanager
 def chromium() -> Iterator[Browser]:

@@ -22,6 +22,7 @@ from bridge.model.stored.docker_secret import DockerSecret
 from bridge.model.stored.leased import GenerationView
 from bridge.model.stored.marks import Quarantine, QuarantineCause, RollRecord, quarantine_label_name
 from bridge.model.stored.requests import Pause
+from bridge.model.swarm.restart_risks import RestartRisks
 from bridge.model.swarm.service import Reference, Service, ServiceMode, Task, UpdateState
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import timestamp
@@ -52,6 +53,7 @@ from bridge.report.http.answers import BridgeState
 from bridge.sources.database.source import DatabaseRole
 from bridge.sources.kv.source import KvPath
 from bridge.sources.static.source import StaticRoles
+from tests.support.one_service import OneService
 from tests.support.rollout_rules import serial_rollout
 
 NOW = 1_800_000_000.0
@@ -172,7 +174,7 @@ class Scene:
                 name, identity, created + 4, own | dict((labels or {}).get(number, {}))
             )
         for service in services:
-            self._add_reference(service, f"{name}_v{top}", name)
+            self.add_reference(service, f"{name}_v{top}", name)
 
     def role(
         self,
@@ -209,7 +211,7 @@ class Scene:
         )
         self.views[f"id-{name}_v{generation}"] = GenerationView(NOW - 3, lease, token)
         for service in services:
-            self._add_reference(service, f"{name}_v{generation}", name)
+            self.add_reference(service, f"{name}_v{generation}", name)
 
     def static(self, name: str, *services: str) -> None:
         """Add a secret of two static roles in turn."""
@@ -228,7 +230,7 @@ class Scene:
             name, Identity(source, ROLE_PATH_CREATED, 3, rotated), NOW - 9 * DAY + 1, own
         )
         for service in services:
-            self._add_reference(service, f"{name}_v3", name)
+            self.add_reference(service, f"{name}_v3", name)
 
     # --- what happens ----------------------------------------------------------------------------
 
@@ -287,7 +289,7 @@ class Scene:
             labels[f"{ROLL}id-{service}"] = record.write()
         return labels
 
-    def _add_reference(self, service: str, docker_name: str, target: str) -> None:
+    def add_reference(self, service: str, docker_name: str, target: str) -> None:
         reference = Reference(
             secret_id=f"id-{docker_name}", secret_name=docker_name, file_name=target
         )
@@ -483,3 +485,47 @@ def without_swarm(*, seen: bool = True) -> BridgeState:
         last_report=known.last_report if seen else None,
         vitals=vitals,
     )
+
+
+def state_after(day: OneService) -> BridgeState:
+    """Return the page's input after the latest cycle on fake servers."""
+    report = CycleReport(at=day.clock(), took=0.1, world=day.former, plan=day.plan)
+    return BridgeState(
+        now=day.clock(),
+        desired=day.desired,
+        settings=day.settings,
+        vitals=HeartbeatRecord(at=0.0, cycles=1),
+        age=1.0,
+        report=report,
+        last_report=report,
+    )
+
+
+def unsafe_restart() -> Scene:
+    """Return a held and a synced secret, each of a service whose restart may do harm."""
+    scene = Scene()
+    scene.kv("uploads_key", "shop_uploads_eu_west_primary", "shop_uploads_eu_west_standby")
+    scene.kv(
+        "media_key",
+        "media",
+        current=3,
+        age=HOUR,
+        labels={3: {GOOD: "", f"{ROLL}id-media": ""}, 2: {UNUSED: ""}},
+    )
+    del scene.services["media"]
+    scene.add_reference("media", "media_key_v2", "media_key")
+    for name in ("media", "shop_uploads_eu_west_primary"):
+        risks = RestartRisks(starts_first=True)
+        scene.services[name] = replace(scene.services[name], restart_risks=risks)
+    return scene
+
+
+def revocable() -> BridgeState:
+    """Return the page's input for ``fine``, in which every former value may be revoked."""
+    known = fine().bridge_state()
+    conditions = []
+    for condition in known.report.plan.conditions:
+        former = tuple(replace(value, doubt=None) for value in condition.delivery.former)
+        conditions.append(replace(condition, delivery=replace(condition.delivery, former=former)))
+    report = replace(known.report, plan=replace(known.report.plan, conditions=tuple(conditions)))
+    return replace(known, report=report, last_report=report)

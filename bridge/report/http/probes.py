@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import asdict
 
+from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reasons import NO_ALERT_REASONS, VAULT_UNAVAILABLE, Reason, ReasonFamily
 from bridge.model.reporting.outage import describe_outage
@@ -53,7 +54,7 @@ def readyz(bridge_state: BridgeState) -> HttpResponse:
 
     The last two apply only to the leader, since a standby reports only about itself.
     """
-    reasons = list(_unready_reasons(bridge_state))
+    reasons = list(unready_reasons(bridge_state))
     notes = []
     report = bridge_state.last_report
     if report and report.world and vault_outage(report.world.vault):
@@ -116,7 +117,8 @@ def status(bridge_state: BridgeState) -> HttpResponse:
     )
 
 
-def _unready_reasons(bridge_state: BridgeState) -> Iterator[str]:
+def unready_reasons(bridge_state: BridgeState) -> Iterator[str]:
+    """Yield why the bridge is not ready. The status page's headline follows these too."""
     health = health_status(bridge_state.vitals, bridge_state.age)
     if not health.healthy:
         yield health.message
@@ -134,15 +136,23 @@ def _unready_reasons(bridge_state: BridgeState) -> Iterator[str]:
         yield from problems_needing_operator(bridge_state.last_report)
 
 
-def problems_needing_operator(report: CycleReport) -> Iterator[str]:
-    """Yield one message for each problem that needs an operator, without values or lease ids.
+def needs_operator(hold: Hold) -> bool:
+    """Return whether a hold makes the bridge not ready.
 
-    Every failing service is such a problem. So is every hold, except one that:
+    Every hold does, except one that:
 
     - ends by itself, as when a service waits for its turn;
     - an operator has asked for, such as a pause;
     - is due to an outage of Vault;
     - is due to a service that is missing or wrongly labelled.
+    """
+    return not hold.waits and hold.reason not in HARMLESS_HOLD_REASONS
+
+
+def problems_needing_operator(report: CycleReport) -> Iterator[str]:
+    """Yield one message for each problem that needs an operator, without values or lease ids.
+
+    Every failing service is such a problem, and so are most holds.
     """
     if report.plan is None:
         return
@@ -152,7 +162,7 @@ def problems_needing_operator(report: CycleReport) -> Iterator[str]:
             if failure := service.failure:
                 messages[condition.name, service.name, failure.reason] = failure.message
     for hold in report.plan.holds:
-        if not hold.waits and hold.reason not in HARMLESS_HOLD_REASONS:
+        if needs_operator(hold):
             messages.setdefault((hold.secret, hold.service, hold.reason), hold.message)
     for (secret, service_name, reason), message in messages.items():
         subject = " on ".join(filter(None, (secret or "all secrets", service_name)))

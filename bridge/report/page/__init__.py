@@ -23,8 +23,9 @@ from bridge.report.page.summary import (
     banners,
     bridge_status_lines,
     headline,
+    is_state_known,
 )
-from bridge.report.page.view import Attention, PageView, Query, Row, Section, Severity
+from bridge.report.page.view import Attention, PageView, Query, Row, Section
 from bridge.report.status.messages import shared_bad_writes
 
 ALL_DETAILS = 40
@@ -61,16 +62,19 @@ def page_of(bridge_state: BridgeState, query: Query) -> PageView:
         )
         writes = shared_bad_writes(report.plan.conditions)[:_MAX_BANNERS_FOR_WRITES]
         in_banner = {secret.name for secrets in writes for secret in secrets}
-        rows = rows_of(report.plan.conditions, context, in_banner)
+        rows = rows_of(report.plan, context, in_banner)
         rows.sort(key=lambda row: row.symbol.rank)
         shown = _rows_to_show(rows, query, context)
-    all_banners = (*banners(bridge_state), *map(bad_write_banner, writes))
+    all_banners = [*banners(bridge_state), *map(bad_write_banner, writes)]
+    all_banners.sort(key=lambda banner: banner.tone.rank)
     return PageView(
         instance=bridge_state.desired.instance,
         version=__version__,
         now=bridge_state.now,
-        headline=headline(bridge_state, rows),
-        banners=tuple(sorted(all_banners, key=lambda banner: banner.tone != Severity.BAD)),
+        is_known=is_state_known(bridge_state),
+        rows_at=report.at if report else None,
+        headline=headline(bridge_state, rows, all_banners),
+        banners=tuple(all_banners),
         facts=tuple(bridge_status_lines(bridge_state)),
         sections=tuple(_section(standing, rows, shown) for standing in Attention),
         total=len(rows),
@@ -118,7 +122,7 @@ def _rows_to_show(rows: Iterable[Row], query: Query, context: RowContext) -> lis
     in_section = (row for row in rows if query.standing in (None, row.standing))
     shown = [row for row in in_section if all(word in row.search_text for word in words)]
     return [
-        replace(row, details=details_of(row.secret, context))
+        replace(row, details=details_of(row, context))
         if len(shown) <= ALL_DETAILS or row.secret.name in query.open
         else row
         for row in shown

@@ -15,6 +15,7 @@ from bridge.model.text.times import rounded_duration_text, timestamp, two_unit_d
 from bridge.model.versions.version_name import short_name
 from bridge.report.http.answers import BridgeState, HttpResponse
 from bridge.report.page import page_of, read_query
+from bridge.report.page.summary import UNKNOWN
 from bridge.report.page.times import (
     ago,
     exact_time,
@@ -48,6 +49,7 @@ def render_page(view: PageView) -> str:
             page=view,
             style=Markup(_read_package_file("page.css")),  # noqa: S704 - our own file
             script=Markup(_read_package_file("page.js")),  # noqa: S704 - our own file
+            unknown=UNKNOWN,
             every=REFRESH_SECONDS,
             plain_reasons=PLAIN_REASONS,
         )

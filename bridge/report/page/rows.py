@@ -1,22 +1,33 @@
 """Builds the page's row for one secret: its state, its details, and whether it needs attention."""
 
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from urllib.parse import quote
 
 from bridge.decide.status.details import alias_summaries, task_counts
+from bridge.decide.status.outcome.answer import current_outcome, former_values_of, guesses_behind
 from bridge.decide.status.standing import setback_of
 from bridge.decide.status.stored_notes import stored_notes_of
 from bridge.model.configuration.desired import Desired
-from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
+from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.world import World
-from bridge.model.reasons import NO_ALERT_REASONS, VAULT_UNAVAILABLE, State
+from bridge.model.reasons import NO_ALERT_REASONS, VAULT_UNAVAILABLE, Reason, State
 from bridge.model.stored.history import without_quarantines_from_adoption
 from bridge.model.stored.secret_version import SecretVersion
+from bridge.model.swarm.view import group_by_key
+from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import parse_seconds
 from bridge.model.versions.documents import Life
+from bridge.model.versions.former_value import Answer, FormerValue
 from bridge.model.versions.source import InvalidatedBy, Source
-from bridge.report.next_step import next_step, next_step_for_service
+from bridge.report.http.probes import needs_operator
+from bridge.report.next_step import (
+    next_step,
+    next_step_for_service,
+    step_sentences,
+    unconfirmed_users_lines,
+)
 from bridge.report.page.rotations import rotations_of, timeline_of
 from bridge.report.page.view import (
     Attention,
@@ -27,6 +38,7 @@ from bridge.report.page.view import (
     service_symbol,
 )
 from bridge.report.revocation import revocation_lines
+from bridge.report.status.table import unchecked_credential_lines
 
 _LOW_LEASE_SHARE = 0.2
 """Remaining share of a lease below which it is marked as low. Renewal is due long before."""
@@ -52,9 +64,7 @@ class RowContext:
         return self.world.swarm.versions_of(self.desired.instance, name)
 
 
-def rows_of(
-    conditions: Iterable[Condition], context: RowContext, in_banner: Container[str]
-) -> list[Row]:
+def rows_of(plan: Plan, context: RowContext, in_banner: Container[str]) -> list[Row]:
     """Return the status page's rows: one for each secret, and one for each tree with a problem.
 
     A tree gets no row if its problem is that Vault is unavailable, since a banner says that.
@@ -63,27 +73,94 @@ def rows_of(
         in_banner: The secrets whose row has no message, because a banner shows their bad write.
     """
     trees = {tree.name for tree in context.desired.trees}
+    holds = group_by_key((hold.secret, hold) for hold in plan.holds if needs_operator(hold))
     return [
-        _row_of(condition, context, is_quiet=condition.name in in_banner)
-        for condition in conditions
+        _row_of(
+            condition,
+            holds.get(condition.name, ()),
+            context,
+            has_banner=condition.name in in_banner,
+        )
+        for condition in plan.conditions
         if not (condition.name in trees and _is_shown_in_banner(condition, context))
     ]
 
 
-def _row_of(condition: Condition, context: RowContext, *, is_quiet: bool) -> Row:
-    """Return the row of one secret, without its details."""
+def _row_of(
+    condition: Condition, holds: Sequence[Hold], context: RowContext, *, has_banner: bool
+) -> Row:
+    """Return the row of one secret, without its details.
+
+    Args:
+        holds: Its holds that make the bridge not ready.
+    """
+    has_banner = has_banner or _is_shown_in_banner(condition, context)
     standing = _page_section_of(condition, context)
+    hidden_holds = () if standing == Attention.NEEDS else tuple(holds)
+    if hidden_holds:
+        standing = Attention.NEEDS
+    cause = _cause_to_advise_on(condition, hidden_holds)
+    steps = step_sentences(condition, cause=cause) if cause and not has_banner else ()
+    is_plainly_current = standing == Attention.CURRENT and not (steps and condition.message)
+    setback = _quarantine_note(condition, context)
     newest = condition.version_names[-1:]
     return Row(
         secret=condition,
         standing=standing,
         lease=_lease_lifetime_bar(condition, context),
-        quiet=is_quiet or standing == Attention.CURRENT or _is_shown_in_banner(condition, context),
-        moved=_rollout_progress(condition) if condition.state == State.ROLLING else None,
+        quiet=has_banner or is_plainly_current,
+        moved=None if setback else _rollout_progress(condition, context),
         services=_services_sorted_worst_first(condition.services),
-        setback=_quarantine_note(condition, context),
+        to_do=steps[0] if steps else "",
+        notes=tuple(_short_notes(condition)),
+        hidden_holds=hidden_holds,
+        docker_names=tuple(dict.fromkeys(_docker_names(condition, context))),
+        setback=setback,
         vault_name=next((name for name in newest if name.number == condition.vault_version), None),
     )
+
+
+def _cause_to_advise_on(condition: Condition, hidden_holds: Sequence[Hold]) -> Reason | None:
+    """Return the reason whose steps the page shows; None during an ordinary rollout."""
+    if hidden_holds:
+        return hidden_holds[0].reason
+    return None if condition.state == State.ROLLING else condition.root_reason
+
+
+def _docker_names(condition: Condition, context: RowContext) -> Iterator[str]:
+    for version in context.versions_of(condition.name):
+        yield from (file.name for file in version.available_files.values())
+    for alias in context.world.swarm.aliases_of(context.desired.instance, condition.name):
+        yield alias.name
+    yield from (use.docker_name for use in condition.hand_made)
+
+
+def _short_notes(condition: Condition) -> Iterator[str]:
+    """Yield a few words for each warning and each answer that the opened row has in full."""
+    if condition.unconfirmed_users:
+        yield "A former user may still have access."
+    if condition.unchecked:
+        yield "Its credential is unchecked."
+    values = former_values_of(condition)
+    if untested := _names_with_answer(values, Answer.TEST_FIRST):
+        yield f"Untested: test the new value before you revoke {untested}."
+    if revocable := _names_with_answer(values, Answer.REVOKE):
+        has_caveat = guesses_behind(condition) or any(value.changes.lost for value in values)
+        caveat = ", but read the details first" if has_caveat else ""
+        yield f"You can revoke {revocable}{caveat}."
+
+
+def _names_with_answer(values: Sequence[FormerValue], answer: Answer) -> str:
+    """Return the former values with an answer. A version stands alone only for all its fields."""
+    mixed = {value.version for value in values if value.answer != answer or not value.is_whole}
+    names = dict.fromkeys(
+        f"{value.field or 'a part'} of {value.version.short}"
+        if value.version in mixed
+        else value.version.short
+        for value in values
+        if value.answer == answer
+    )
+    return abbreviated_list(list(names))
 
 
 def _quarantine_note(condition: Condition, context: RowContext) -> str:
@@ -103,8 +180,10 @@ def _quarantine_note(condition: Condition, context: RowContext) -> str:
     return f"{text}, rolled back" if setback.is_rolled_back else text
 
 
-def details_of(condition: Condition, context: RowContext) -> SecretDetails:
+def details_of(row: Row, context: RowContext) -> SecretDetails:
     """Return the details of one secret, which are shown when its row is opened."""
+    condition = row.secret
+    cause = _cause_to_advise_on(condition, row.hidden_holds)
     name, versions = condition.name, context.versions_of(condition.name)
     rotations = rotations_of(versions, context.world.vault.paths, condition.delivery.in_tasks)
     services = []
@@ -118,7 +197,7 @@ def details_of(condition: Condition, context: RowContext) -> SecretDetails:
             )
         )
     return SecretDetails(
-        remedy="" if condition.state == State.ROLLING else next_step(condition),
+        remedy=next_step(condition, cause=cause) if cause else "",
         services=tuple(services),
         rotations=rotations,
         timeline=timeline_of(rotations, context.now),
@@ -126,6 +205,10 @@ def details_of(condition: Condition, context: RowContext) -> SecretDetails:
         marks=stored_notes_of(name, versions, context.world.swarm),
         link=vault_ui_url(context.ui_address, condition.source) if condition.source else "",
         aliases=alias_summaries(name, context.world.swarm, context.desired.instance),
+        warnings=(
+            *unconfirmed_users_lines(name, condition.unconfirmed_users),
+            *unchecked_credential_lines([condition]),
+        ),
         revocation=tuple(revocation_lines([condition])),
     )
 
@@ -155,12 +238,26 @@ def _services_sorted_worst_first(
     return tuple(sorted(services, key=lambda service: service_symbol(service).rank))
 
 
-def _rollout_progress(condition: Condition) -> tuple[int, int] | None:
-    """Return how many tasks run on the newest version, and how many are desired."""
-    newest = max(condition.versions, default=None)
-    wanted = sum(service.tasks[1] for service in condition.services if service.tasks)
-    updated = sum(s.tasks[0] for s in condition.services if s.tasks and s.version == newest)
-    return (min(updated, wanted), wanted) if wanted and newest is not None else None
+def _rollout_progress(condition: Condition, context: RowContext) -> tuple[int, int] | None:
+    """Return how many tasks run on Vault's current version, and how many are desired.
+
+    The result is None unless that version is mirrored and on its way: before that, all tasks have
+    the newest Docker secret, which is the former version.
+    """
+    outcome, delivery = current_outcome(condition), condition.delivery
+    current = context.world.swarm.version_by_id.get(delivery.current_id)
+    if condition.state != State.ROLLING or current is None or delivery.is_issuing:
+        return None
+    if outcome is None or outcome.state != "rolling":
+        return None
+    updated = wanted = 0
+    for service in condition.services:
+        if service.tasks:
+            counts = task_counts(service.name, [current], context.world.swarm)
+            running = sum(count.running for count in counts if count.version)
+            updated += min(running, service.tasks[1])
+            wanted += service.tasks[1]
+    return (updated, wanted) if wanted else None
 
 
 # --- credentials ----------------------------------------------------------------------------------

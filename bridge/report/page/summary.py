@@ -24,8 +24,8 @@ from bridge.model.reporting.vitals import (
 )
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.names import abbreviated_list
-from bridge.model.text.times import two_unit_duration
 from bridge.report.http.answers import BridgeState
+from bridge.report.http.probes import unready_reasons
 from bridge.report.next_step import next_step, remedy
 from bridge.report.page.times import (
     ago,
@@ -37,7 +37,8 @@ from bridge.report.status.messages import bad_write_title
 from bridge.report.status.origin import CREDENTIAL_WARNING_SECONDS
 from bridge.report.status.table import first_expiry_sentence
 
-_ALL_WELL = "Nothing needs attention."
+UNKNOWN = "The state is not known."
+
 _VERBS = {
     Attention.NEEDS: ("needs attention", "need attention"),
     Attention.MOVES: ("is rolling", "are rolling"),
@@ -57,10 +58,40 @@ _MAX_DEADLINE_BANNERS = 10
 _HAS_OWN_BANNER = VAULT_UNAVAILABLE | {Reason.PAUSED}
 
 
-def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
-    """Return the status page's headline, which names the most urgent problem if there is one."""
+def is_state_known(bridge_state: BridgeState) -> bool:
+    """Return whether the rows show the present: this bridge leads, and its latest cycle worked."""
+    vitals = bridge_state.vitals
+    if bridge_state.role != "leads" or vitals.leader or vitals.trouble:
+        return False
+    return health_problem(vitals, bridge_state.age) is None
+
+
+def headline(
+    bridge_state: BridgeState, rows: Sequence[Row], all_banners: Sequence[Banner]
+) -> Headline:
+    """Return the page's headline. It never looks better than a banner, or than ``/readyz``.
+
+    Args:
+        all_banners: The worst first.
+    """
+    usual = _state_headline(bridge_state, rows)
+    if all_banners and all_banners[0].tone.rank < usual.tone.rank:
+        return Headline(all_banners[0].tone, f"{all_banners[0].title}.", usual.text)
+    if usual.tone == Severity.BAD or _is_starting(bridge_state):
+        return usual
+    if reason := next(unready_reasons(bridge_state), None):
+        return Headline(Severity.BAD, "The bridge is not ready.", reason)
+    return usual
+
+
+def _is_starting(bridge_state: BridgeState) -> bool:
+    world = bridge_state.last_report.world if bridge_state.last_report else None
+    return bridge_state.report is None or bool(world and is_first_read_pending(world.vault))
+
+
+def _state_headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
+    """Return why the state of the secrets is not known, or else their counts."""
     vitals, last_report = bridge_state.vitals, bridge_state.last_report
-    has_cycle_failed = bool(vitals.trouble)
 
     # The bridge itself cannot work, or leaves the work to another.
     if problem := health_problem(vitals, bridge_state.age):
@@ -74,22 +105,17 @@ def headline(bridge_state: BridgeState, rows: Sequence[Row]) -> Headline:
         return Headline(Severity.WAITS, text, "What it sees and does is on its own page.")
 
     # It knows nothing about the secrets yet.
-    if last_report is None and has_cycle_failed:
+    if last_report is None and vitals.trouble:
         return Headline(
             Severity.BAD, "The swarm cannot be seen yet.", "Services keep what they have."
         )
     if last_report is None:
         return Headline(Severity.MOVES, "The bridge starts.", "It is reading Vault and the swarm.")
 
-    # What it knows is outdated if the latest cycle has failed, and must not read as good news.
-    last_known = _secrets_headline(last_report, rows)
-    if has_cycle_failed:
+    if not is_state_known(bridge_state):
         age = ago(bridge_state.now - last_report.at)
-        detail = "" if last_known.detail in ("", _ALL_WELL) else f" {last_known.detail}"
-        return Headline(
-            Severity.BAD, f"Not known now. {last_known.text}", f"That was {age}.{detail}"
-        )
-    return last_known
+        return Headline(Severity.BAD, UNKNOWN, f"The last cycle that worked was {age}.")
+    return _secrets_headline(last_report, rows)
 
 
 def _capitalized(text: str) -> str:
@@ -118,12 +144,15 @@ def _secrets_headline(last_report: CycleReport, rows: Sequence[Row]) -> Headline
         (tone for section, tone in _SEVERITY_BY_SECTION.items() if counts[section]), Severity.GOOD
     )
     current = counts.pop(Attention.CURRENT, 0)
+    all_well = "Nothing needs attention."
+    if with_step := sum(bool(row.to_do) for row in rows):
+        all_well = f"{with_step:,} {'has' if with_step == 1 else 'have'} a next step."
     if len(rows) == 1:
         singular, _ = _VERBS[rows[0].standing]
-        return Headline(tone, f"The secret {singular}.", _ALL_WELL if current else "")
+        return Headline(tone, f"The secret {singular}.", all_well if current else "")
     total = f"{len(rows):,} secrets"
     if current == len(rows):
-        return Headline(tone, f"All {total} are current.", _ALL_WELL)
+        return Headline(tone, f"All {total} are current.", all_well)
     verb = "is" if current == 1 else "are"
     return Headline(tone, f"{current:,} of {total} {verb} current.", _counts_sentence(counts))
 
@@ -141,12 +170,7 @@ def banners(bridge_state: BridgeState) -> Iterator[Banner]:
     """Yield a banner, with its remedy, for each problem that concerns all secrets."""
     last_report, now = bridge_state.last_report, bridge_state.now
     if cycle_error := bridge_state.vitals.trouble:
-        age = (
-            f" What is shown is {two_unit_duration(now - last_report.at)} old."
-            if last_report
-            else ""
-        )
-        text = f"{_capitalized(cycle_error)}.{age} It is tried again; services keep what they have."
+        text = f"{_capitalized(cycle_error)}. It is tried again; services keep what they have."
         yield Banner(Severity.BAD, "The last cycle failed", text)
     # Without the swarm no credential can be replaced, so each one's expiry is a deadline.
     if swarm_outage := bridge_state.vitals.outage:
@@ -210,6 +234,6 @@ def bridge_status_lines(bridge_state: BridgeState) -> Iterator[StatusLine]:
     if is_first_read_pending(view):
         yield StatusLine("Vault", "is asked for the first time")
     else:
-        vault = "cannot be used, asked" if vault_problem_message(view) else "answers"
+        vault = "cannot be used, asked" if vault_problem_message(view) else "answered"
         yield StatusLine("Vault", vault, view.as_of)
     yield StatusLine("Swarm", "seen", last_report.world.swarm.as_of)

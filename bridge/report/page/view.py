@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from bridge.decide.status.details import AliasSummary, TaskCount
 from bridge.decide.status.stored_notes import StoredNote
-from bridge.model.cycle.conditions import Condition, ServiceCondition
+from bridge.model.cycle.conditions import Condition, Hold, ServiceCondition
 from bridge.model.cycle.rollout import Phase
 from bridge.model.reasons import Reason, State
 from bridge.model.stored.history import TimeSpan
@@ -27,12 +27,17 @@ class Attention(StrEnum):
 
 
 class Severity(StrEnum):
-    """The severity of a headline or banner. Each severity has its own icon as well as a colour."""
+    """The severity of a headline or banner, the worst first. Each has its own icon and colour."""
 
-    GOOD = "good"
+    BAD = "bad"
     MOVES = "moves"
     WAITS = "waits"
-    BAD = "bad"
+    GOOD = "good"
+
+    @property
+    def rank(self) -> int:
+        """The sort key that puts the worst severity first."""
+        return list(Severity).index(self)
 
 
 class StatusSymbol(StrEnum):
@@ -172,6 +177,7 @@ class SecretDetails:
     Attributes:
         leased: Whether its versions are credentials that expire.
         link: Its page in Vault's own user interface; empty if that is not configured.
+        warnings: The lines on former users that may have access, and on a missing test login.
         revocation: The lines on which former values may be revoked, and which may not.
     """
 
@@ -183,6 +189,7 @@ class SecretDetails:
     marks: tuple[StoredNote, ...]
     link: str
     aliases: tuple[AliasSummary, ...] = ()
+    warnings: tuple[str, ...] = ()
     revocation: tuple[str, ...] = ()
 
 
@@ -194,8 +201,12 @@ class Row:
         standing: The section of the page that shows the row.
         lease: Remaining lifetime of the running version's credential; None if it has none.
         quiet: Whether to omit the message, because the secret is current or a banner shows it.
-        moved: How many tasks run on the newest version, and how many tasks are desired; None unless
-            the secret is being rolled out.
+        moved: How many tasks run on Vault's current version, and how many tasks are desired; None
+            unless that version is being rolled out.
+        to_do: The first of the next steps; empty if there is none, or if a banner shows it.
+        notes: Short forms of the details' warnings, and of their answers on former values.
+        hidden_holds: The holds that need an operator, although the secret's state needs none.
+        docker_names: The names of its Docker secrets, with aliases and hand-made ones.
         services: The secret's services, the one in the worst state first.
         details: The details shown when the row is opened; None if this page omits them.
         setback: A note that the newest version failed or was rolled back; otherwise empty.
@@ -208,6 +219,10 @@ class Row:
     quiet: bool
     moved: tuple[int, int] | None
     services: tuple[ServiceCondition, ...]
+    to_do: str
+    notes: tuple[str, ...]
+    hidden_holds: tuple[Hold, ...]
+    docker_names: tuple[str, ...]
     details: SecretDetails | None = None
     setback: str = ""
     vault_name: VersionName | None = None
@@ -215,16 +230,18 @@ class Row:
     @property
     def symbol(self) -> StatusSymbol:
         """The row's status icon. A synced secret that is overdue gets the icon for overdue."""
+        if self.hidden_holds:
+            return StatusSymbol.HELD
         if self.secret.overdue and self.secret.state == State.SYNCED:
             return StatusSymbol.OVERDUE
         return StatusSymbol(self.secret.state.lower())
 
     @property
     def search_text(self) -> str:
-        """The text in which the page's search looks: name, path, services and reason."""
+        """The text in which the page's search looks: names, path, services and reason."""
         services = (service.name for service in self.services)
         words = self.secret.name, str(self.secret.source or ""), *services, self.secret.reason
-        return " ".join(words).lower()
+        return " ".join((*words, *self.docker_names)).lower()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -291,6 +308,8 @@ class PageView:
     """The content of the whole status page.
 
     Attributes:
+        is_known: Whether the rows show the present. If not, the page greys them and hides advice.
+        rows_at: When the rows were decided; None if this bridge has no state to show.
         total: How many secrets there are.
         all_details: Whether every row includes its details. If not, only the rows named in
             ``query.open`` do.
@@ -299,6 +318,8 @@ class PageView:
     instance: str
     version: str
     now: float
+    is_known: bool
+    rows_at: float | None
     headline: Headline
     banners: tuple[Banner, ...]
     facts: tuple[StatusLine, ...]

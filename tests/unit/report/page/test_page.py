@@ -144,11 +144,12 @@ def test_the_headline_counts_each_secret_once_as_the_filters_do() -> None:
 def test_last_known_state_is_shown_with_its_age_during_a_swarm_outage() -> None:
     view = view_of(page_scenes.without_swarm())
     assert view.headline.tone == Severity.BAD
-    assert view.headline.text == "Not known now. All 12 secrets are current."
-    assert view.headline.detail.startswith("That was 3m ago.")
+    assert (view.is_known, view.rows_at) == (False, NOW)
+    assert view.headline.text == "The state is not known."
+    assert view.headline.detail.endswith("3m ago.")
     assert view.facts[0] == StatusLine("Bridge", "waits")
     (banner,) = view.banners
-    assert "connection refused. What is shown is 3m old." in banner.text
+    assert "connection refused." in banner.text
     assert len(rows(view)) == 12
 
 
