@@ -182,7 +182,9 @@ def test_sealed_vault_is_one_banner_that_no_row_repeats() -> None:
     first = f"No lease is renewed meanwhile: the first, of ledger_db, expires in 22m, at {ENDS}."
     assert banner.text == f"Vault is sealed. {first}"
     assert "`vault.address`" in banner.remedy
-    assert {(row.standing, row.quiet) for row in rows(view).values()} == {(Attention.WAITS, True)}
+    assert all(row.quiet and not row.to_do for row in rows(view).values())
+    not_waiting = {name for name, row in rows(view).items() if row.standing != Attention.WAITS}
+    assert not_waiting == {"billing_db"}  # its password may expire, which `/readyz` reports too
     with_version = {row.secret.name for row in rows(view).values() if row.secret.vault_version}
     assert with_version == {
         "shop_db",
