@@ -34,6 +34,7 @@ from bridge.config.secrets import (
     source_section_of,
 )
 from bridge.config.yaml_file import YamlDocument, read_with_includes
+from bridge.decide.inputs.shared_prechecks import with_shared_prechecks
 from bridge.errors import ConfigError, ConfigProblem
 from bridge.keys.base import Model, default_of
 from bridge.keys.locations import resolve_path_in_folder
@@ -261,7 +262,7 @@ def _build_desired_state(
     allowed = document.discovery.allow_services if document.discovery else {}
     return Desired(
         instance=document.instance,
-        secrets=secrets,
+        secrets=with_shared_prechecks(secrets),
         rollout=Rollout(
             max_in_flight=count,
             part_in_flight=share,

@@ -13,6 +13,7 @@ from collections.abc import Mapping as Map
 from dataclasses import dataclass, replace
 
 from bridge.decide.inputs.fields import awaits_conversion, expand_fields
+from bridge.decide.inputs.shared_prechecks import with_shared_prechecks
 from bridge.decide.inputs.trees import ExpandedTrees, expand_trees
 from bridge.model.configuration.desired import (
     AskedBy,
@@ -119,7 +120,7 @@ def resolve_to_whole_paths(configured: Desired, world: World) -> ResolvedConfigu
             holds.append(result)
     for name, mappings in added.items():
         secrets[name] = replace(secrets[name], services=(*secrets[name].services, *mappings))
-    desired = replace(configured, secrets=tuple(secrets.values()))
+    desired = replace(configured, secrets=with_shared_prechecks(list(secrets.values())))
     return ResolvedConfiguration(desired, tuple(holds), expanded_trees.watched)
 
 

@@ -4,7 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from bridge.decide.versions.presented import fields_for_which_pass_counts, values_as_delivered
+from bridge.decide.inputs.shared_prechecks import with_shared_prechecks
+from bridge.decide.versions.presented import (
+    fields_for_which_pass_counts,
+    values_as_delivered,
+)
 from bridge.model.configuration.desired import Content, Decode, Desired, Format, TrailingNewline
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.content.written import fields_that_break_a_url
@@ -132,3 +136,16 @@ def test_each_service_must_get_the_new_user():
 def test_a_pass_does_not_count_for_a_value_that_a_task_may_misread(text, sound, misread):
     path = Path(checked("file", **template(text)))
     assert (path.counts(password=sound), path.counts(password=misread)) == (True, False)
+
+
+def test_the_entries_of_a_path_share_the_prechecks_of_the_fields_that_they_read():
+    secrets = with_shared_prechecks(
+        [
+            entry("url", "db", **template(ENCODED)),
+            checked("pw", **raw("password")),
+            entry("all", "db", format=Format.FILES, every_field=True),
+            entry("host", "db"),
+            entry("password", "other"),
+        ]
+    )
+    assert [secret.prechecks for secret in secrets] == [(LOGIN,)] * 3 + [()] * 2
