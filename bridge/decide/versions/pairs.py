@@ -20,6 +20,7 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import Service
 from bridge.model.swarm.view import SwarmView
+from bridge.model.text.times import parse_seconds
 
 _File = tuple[str, str]
 
@@ -153,7 +154,7 @@ def holds_to_keep_pairs(
             others = [targets[n] for n in sorted(split.secrets - split.moving) if n in targets]
             expected = {**newest, **upcoming}
             cause = _cause_of_split(split, files, expected, others, holds)
-            if cause or not all(_is_approved(remaining[name], swarm) for name in split.moving):
+            if cause or not all(_is_approved(remaining[n], split, swarm) for n in split.moving):
                 break
         else:
             return result
@@ -162,9 +163,13 @@ def holds_to_keep_pairs(
             del remaining[name]
 
 
-def _is_approved(version: SecretVersion | None, swarm: SwarmView) -> bool:
+def _is_approved(version: SecretVersion | None, split: Split, swarm: SwarmView) -> bool:
     approval = swarm.approvals.get(version.secret) if version else None
-    return bool(version and approval and approval.damaged and approval.covers(version.identity))
+    if not (version and approval and approval.damaged and approval.covers(version.identity)):
+        return False
+    # An approval from before it was mirrored was for a lost name. Nobody had heard of this split.
+    is_renewal = all(keys.is_renewal for keys in (version.keys or {}).values())
+    return is_renewal or len(split.secrets) == 1 or parse_seconds(approval.at) > version.created
 
 
 def _cause_of_split(

@@ -162,6 +162,19 @@ def test_a_certificate_that_has_lost_a_name_is_held_and_stays_untested(path):
     assert (proxy.files(), _is_tested(proxy, "crt")) == (pair(NEW), False)
 
 
+def test_the_approval_of_a_lost_name_breaks_no_pair():
+    proxy = Proxy(**pair(OLD))
+    other = make_pair("shop.example.net", ISSUER)
+    proxy.renew(crt=other.cert)
+    proxy.run("approve crt")
+    proxy.settle()
+    assert proxy.files() == pair(OLD)
+    proxy.pairs = []
+    proxy.run("approve crt")
+    proxy.settle()
+    assert proxy.files()["crt"] == other.cert
+
+
 def test_a_wildcard_stands_for_a_name():
     proxy = Proxy(**pair(OLD))
     proxy.renew(**pair(make_pair("*.example.net", ISSUER)))
