@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from bridge.cli import cli
+from bridge.cli.help import EXAMPLES
 from bridge.cli.shared import COMMON_OPTIONS
 from bridge.config import json_schema
 from bridge.errors import Exit
@@ -303,7 +304,8 @@ def _commands() -> Iterator[str]:
         "`vault-bridge`, or `python -m bridge`. Every command takes these options, before or after"
         " its name; where one is given twice, the last one counts. `vault-bridge --version` prints"
         " the version, the revision if the build knew it, and the versions of Docker and Vault that"
-        " it works with. Each command's `--help` has examples, as has `man vault-bridge`."
+        " it works with. Each command's `--help` has further examples. In a clone, so has"
+        " `man -l docs/man/vault-bridge.1`."
     )
     yield ""
     yield from _option_table(_option_rows(COMMON_OPTIONS))
@@ -331,6 +333,8 @@ def _commands() -> Iterator[str]:
         yield ""
         yield from (line.strip() for line in (command.help or "").strip().splitlines())
         yield ""
+        purpose, example = next(iter(EXAMPLES[name].items()))
+        yield from ("```console", f"# {purpose}", f"$ {example}", "```", "")
         rows = _option_rows([option for option in command.params if option not in COMMON_OPTIONS])
         yield from _own_options(rows, shown)
         shown[name] = rows

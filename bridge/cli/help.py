@@ -1,4 +1,4 @@
-"""The help: the commands grouped by task, and examples of each, also for the reference."""
+"""The help: the commands grouped by task, and examples of each, of which the reference has one."""
 
 from collections.abc import Mapping
 

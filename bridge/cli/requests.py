@@ -489,14 +489,16 @@ def resync(operator: Operator, *, name: str, reason: str) -> str:
 def approve(
     operator: Operator, *, name: str, all_waves: bool, reason: str, outside_windows: bool = False
 ) -> str:
-    """Allow the newest version to be rolled to more services than `limits.max_services`.
+    """Let the newest version pass a hold that waits for a person.
 
     That is the version which Vault has now, and never a later one.
-    Without NAME, approve every version that waits for approval.
 
-    With NAME and neither option, it also accepts a value that is held as `ContentDamaged`, or
-    whose `precheck` gets no answer. Once the version waits for no other approval, it restarts the
+    With NAME and neither option, it accepts a value that is held as `ContentDamaged`, or whose
+    `precheck` gives no verdict. Once the version waits for no other approval, it restarts the
     services held as `RestartUnsafe`, except those that would lose data.
+
+    It also allows a rollout to more services than `limits.max_services`. Without NAME, it does
+    only that, for every version that waits for it.
     """
     return operator.approve(name, reason, all_waves=all_waves, outside_windows=outside_windows)
 

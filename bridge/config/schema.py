@@ -369,7 +369,7 @@ class Rollout(Model):
     """How many services are updated at the same time. A percentage such as `25%` refers to the
     services that are being rolled, and means at least one. The default is 5, or 25% if that is
     more. The next service starts once all tasks of one run the new version, and one task has done
-    so for the service's `monitor` period.
+    so for the service's `monitor` period. After the first service, `start_with_one` may add a wait.
     """
     start_with_one: bool = _ROLLOUT.starts_with_one
     """Whether only one service at a time gets a new version, until all tasks of one run it. For a

@@ -316,8 +316,9 @@ class Secret(ModelWithRules):
     """Docker expands the content for each task, as with `docker secret create --template-driver`:
     `{{ env "NAME" }}`, `{{ secret "target" }}`, `{{ .Task.Slot }}`."""
     files: Files | None = None
-    """Several files for each version, by name. For `kv`, `all` makes a file of each field. Each is
-    a Docker secret `NAME_FILE_vN`; they are rolled out, rolled back and pruned together.
+    """Several files for each version, by name. Each is a Docker secret `NAME_FILE_vN`; they are
+    rolled out, rolled back and pruned together. For `kv`, `all` instead makes each field a separate
+    secret `NAME_FIELD`.
     """
     services: dict[ServiceName, Services] = {}
     """The services that get the secret, by full name, such as `shop_api` for `api` in the stack

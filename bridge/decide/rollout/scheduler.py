@@ -387,7 +387,7 @@ def _reason_to_roll_forward(rollout: ServiceRollout) -> tuple[Reason, str]:
     if not moves and any(binding.returns_to_alias for binding in rollout.ready):
         return Reason.ALIAS_SWITCHING, "it returns to the alias, so that no deploy restarts it"
     if not moves:
-        return Reason.FIELDS_CHANGED, "file fields were changed in the configuration"
+        return Reason.FIELDS_CHANGED, "the configuration has changed a file's name, owner or mode"
     # it returns to a version that it had
     if any(new.finished_rollout_to(service_id) for _, new in moves):
         return _reason_to_return_to_version_it_had(rollout, [new for _, new in moves])

@@ -1,7 +1,6 @@
 """The usual next steps for each reason that somebody acts on.
 
-``decide/status/advice.py`` picks those that help a secret. ``make docs`` writes them to the
-reference.
+``decide/status/advice.py`` picks those that help a secret.
 """
 
 from collections.abc import Mapping
@@ -357,7 +356,7 @@ USUAL_STEPS: Mapping[Reason, Steps] = {
     ),
     Reason.CANNOT_START: (
         _SEE_TASKS,
-        Step("fix the service or the file fields", then=True),
+        Step("fix the service, or the file's name, owner or mode", then=True),
         RETRY_AT_ONCE,
     ),
     Reason.SERVICE_MISSING: (
@@ -376,7 +375,7 @@ USUAL_STEPS: Mapping[Reason, Steps] = {
             when="it was the service's latest change",
             then=True,
         ),
-        Step("deploy a release that works"),
+        Step("deploy an image and settings that work"),
         Step("resume it with the held value", Command("retry"), when="it needs that value"),
     ),
     Reason.DRIFTED: (
@@ -482,7 +481,7 @@ USUAL_STEPS: Mapping[Reason, Steps] = {
     Reason.WISH_REFUSED: (
         Step("do what the message says, or give another command, which replaces this request"),
         Step(
-            "correct the file fields or the service, and apply them again",
+            "correct the service, or the file's name, owner or mode, and apply the change again",
             _bridge_command("sync", "--apply-fields"),
             when="Swarm rolled changed fields back",
         ),

@@ -186,7 +186,7 @@ def _summary_without_hold(condition: Condition, name: str, used: str) -> str:
     has_arrived = outcome is not None and outcome.has_reached_all_tasks
     former = _former_value_text(outcome, condition) if outcome and has_arrived else ""
     if condition.reason == Reason.RELEASE_ROLLED_BACK:
-        return f"{used}{former}; Swarm rolled back a release that named a retired version"
+        return f"{used}{former}; Swarm rolled back a deploy that named a retired version"
     if condition.delivery.is_issuing:
         return f"{used}; a new credential is about to be issued"
     if not has_arrived or condition.state != State.SYNCED:

@@ -156,7 +156,7 @@ def _why_job_is_held(service: Service) -> tuple[str, Steps]:
 
     if service.was_ever_forced:
         return "at 0, its `--force` would work only while a bridge runs", (scale_to_zero,)
-    return "no deploy would raise its count again", (scale_to_zero,)
+    return "at 0 replicas it would stay there", (scale_to_zero,)
 
 
 def _steps_to_finish_rotation_of_held_job(service: Service, binding: Binding) -> Steps:
