@@ -58,7 +58,14 @@ class Reader:
         """Run commands as for a bridge that runs in a shell, with its files in the folder."""
         script = script.replace("/etc/vault-bridge", str(self.folder))
         script = script.replace("vault-bridge deploy", "vault-bridge check")
-        return bash(f"set -e -o pipefail\n{script}", self.folder, self.environ | environ, code)
+        script = f"set -e -o pipefail; exec 2>&1\n{script}"
+        return bash(script, self.folder, self.environ | environ, code)
+
+    def security_token(self):
+        """Return a token that may write values and wait for them, but not read them."""
+        rights = 'path "secret/data/shop/*" { capabilities = ["create", "update", "patch"] }'
+        self.vault.policy("security", rights)
+        return self.vault.make_token("security", "swarm-bridge-reader")
 
     def edit(self, old, new):
         self.config.write_text(instead(self.config.read_text(), {old: new}))
@@ -78,7 +85,7 @@ def new_reader(tmp_path, swarm, vault):
     with ExitStack() as exit_stack:
         yield lambda: Reader(exit_stack, tmp_path, swarm)
     swarm.remove("")
-    for stack in ("mail_", "web_"):
+    for stack in ("mail_", "web_", "shop_"):
         eventually(lambda stack=stack: swarm.remove_networks(stack))
 
 

@@ -56,7 +56,7 @@ def test_the_tutorial(quick: Scene) -> None:
     for expected in (
         "+ db_password_v1  version 1 of secret/shop/db, value not checked",
         "~ shop_worker     add db_password_v1",
-        "Plan: 1 to create, 2 to roll.",
+        "Plan: 1 to create, 2 to roll.\nA new version goes to one service first",
         "correct-horse\n1000:1000 400",
         "battery-staple",
         "db_password holds v2",

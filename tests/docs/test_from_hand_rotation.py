@@ -50,7 +50,7 @@ def test_the_readme_gives_its_example_to_no_existing_service(site, has_v1):
     assert "the name db_password belongs to the hand-made" in output
     site.hurry()
     site.manager.edit("bridge.yaml", "# at_rest: 30s", "at_rest: 1s")
-    rotate = instead(ROTATE, {"--until": "--timeout 20s --until"})
+    rotate = instead(ROTATE, {" wait ": " wait --timeout 20s "})
     site.sh(for_a_test(f"set +e\n{DEPLOY}\n{SHOP}{rotate}true"))
     assert "vault-bridge adopt db_password" in site.sh("vault-bridge status", 3)
     assert swarm.state() == before

@@ -13,7 +13,7 @@ def test_one_teams_held_value_stops_no_other_teams_entry(site):  # noqa: F811
     site.init()
     site.sh("vault kv put secret/shop/db password=first")
     site.sh(DEPLOY)
-    site.follow(ADD, "Set a folder up once")
+    site.follow("docs/how-to/hundreds-of-secrets.md", "Set a folder up once")
     site.sh("vault kv put secret/shop/db pasword=typo; vault kv put secret/shop/swarm/sms- value=s")
     site.sh("vault-bridge check", 3)
 

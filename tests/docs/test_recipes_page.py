@@ -119,24 +119,3 @@ def test_one_secret_from_another_namespace(reader):
     eventually(lambda: reader.vault.takes_writes("team/kv"))
     reader.sh("".join(commands_and_edits(RECIPES["One secret from another namespace"])))
     assert reader.swarm.secret_names() == {"session_key_v1", "reports_key_v1"}
-
-
-def test_a_scheduled_job_writes_a_new_value_and_waits(reader):
-    set_up, job = blocks(RECIPES["A new value on a schedule"])
-    vault, swarm = reader.vault, reader.swarm
-    swarm.create_service("shop_api", replicas=1)
-    swarm.wait_running("shop_api", 1)
-    reader.edit("field: key}", "field: key}, services: {shop_api: {}}")
-    reader.sh(set_up)
-    reader.start_bridge()
-    token = vault.make_token("new-session-key", "swarm-bridge-reader", no_default_policy=True)
-    output = reader.sh(job, VAULT_TOKEN=token)
-    fields = vault.get("secret/data/shop/session")["data"]
-    assert re.fullmatch("[a-z0-9]{40}", fields["key"])
-    assert fields["owner"] == "shop"
-    assert fields["key"] not in output
-    assert swarm.read("shop_api", "session_key") == [fields["key"]]
-
-    another_writer = f"VAULT_TOKEN={vault.token} vault kv put $path key=theirs\nkey=$("
-    reader.sh(instead(job, {"key=$(": another_writer}), 2, VAULT_TOKEN=token)
-    assert vault.get("secret/data/shop/session")["data"] == {"key": "theirs"}

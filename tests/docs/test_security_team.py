@@ -21,6 +21,7 @@ __all__ = ["site"]  # fixtures
 pytestmark = [pytest.mark.delivery, pytest.mark.timeout(3000)]
 
 FROM_VAULT = "docs/how-to/rotate-from-vault.md"
+TREE = "docs/how-to/hundreds-of-secrets.md"
 LEAK = (leak_page.PAGE, "A value in KV")
 ROTATE = (FROM_VAULT, "Rotate and retire the old value", "kv patch")
 API = {"shop/db": "shop/api"}
@@ -35,7 +36,7 @@ PICKY = "sh -c '! grep -rq typo /run/secrets && exec sleep 1d'"
 
 def _set_the_folder_up(site, team):
     """The folder is still empty, which fails no command."""
-    assert "no path below" in site.follow(ADD, SET_UP)
+    assert "no path below" in site.follow(TREE, SET_UP)
     assert re.search("warning.*no path below", site.sh("vault-bridge check"))
     eventually(lambda: "no path below" in site.sh("vault-bridge status"))
     assert "status '" not in site.sh("vault-bridge status")
@@ -52,13 +53,13 @@ def _write_a_new_secret(site, team, value):
     bridges = site.bridges()
     for file, text in (("db-password", "d-1"), ("stripe-key", "s-1"), ("new-key", value)):
         (team.folder / file).write_text(text)
-    team.follow(ADD, WRITE, "kv put")
+    team.follow(TREE, WRITE, "kv put")
     site.sh("vault-bridge sync shop_api_STRIPE_KEY")
     site.swarm.create_service("pay", replicas=1, secrets=[("shop_api_STRIPE_KEY", "key")])
     eventually(lambda: site.swarm.read("pay", "key") == ["s-1"])
     site.sh("vault-bridge sync shop_api")  # only a service that is known to work keeps its tasks
     tasks = _task_ids(site, "pay")
-    team.follow(ADD, WRITE, "kv patch")
+    team.follow(TREE, WRITE, "kv patch")
     assert TOKEN in site.swarm.secret_names()
     assert (site.bridges(), _task_ids(site, "pay")) == (bridges, tasks)
     team.sh(f"vault kv get {FOLDER}/api", 2)
@@ -67,7 +68,7 @@ def _write_a_new_secret(site, team, value):
 def _rotate_one_field(site, team):
     tasks = _task_ids(site, "pay")
     (team.folder / "new-key").write_text("m-2")
-    team.follow(ADD, WRITE, "kv patch")
+    team.follow(TREE, WRITE, "kv patch")
     assert site.file(TOKEN) == "m-2"
     assert _task_ids(site, "pay") == tasks
     site.sh(f"vault-bridge status {TOKEN} && vault-bridge resume {TOKEN}")
@@ -103,7 +104,7 @@ class Shop:
         _write_a_new_secret(site, self.team, "m-1")
         stack, _, _ = instead(SHOP, {"sleep 1d": PICKY}).partition("vault-bridge sync")
         site.sh(for_a_test(stack))
-        site.follow(ADD, NAME)
+        site.follow(TREE, NAME)
         site.wait_for(TOKEN)
         site.follow(ADD, steps(ADD)[3])
         site.wait_for("api_key")
