@@ -6,7 +6,7 @@ untested typo, while a client asks all services. The control is ``docker service
 one of the same services after the other.
 
 Last, `wait --until unused` is timed for a tested value and one service with Swarm's defaults. Its
-control is release 0.11.0, which has no precheck for KV. All that takes 30 minutes.
+goal is 60 s.
 """
 
 import argparse
@@ -29,7 +29,7 @@ import yaml
 from bridge.errors import Exit
 from bridge.model.text.times import parse_seconds
 from bridge.setup.first_config import Answers, config_text
-from tests.bench.figures import ROOT, checkout
+from tests.bench.figures import ROOT
 from tests.bench.subject import Subject, vault_as_init_writes
 from tests.bench.zero_downtime import SERVER, Figures, overlay_network, running_client
 from tests.support.lab import Json, Lab
@@ -61,8 +61,6 @@ HEALTH = {
 TYPO = "typo"
 COMMAND = ["sh", "-c", f"grep -q {TYPO} /run/secrets/db && exit 1\n{SERVER}"]
 AS_INIT_WRITES = yaml.safe_load(config_text(Answers(address="https://vault")))["rollout"]
-WITHOUT_PRECHECK = "4893797f"
-"""The commit of release 0.11.0."""
 
 
 class _Provider(BaseHTTPRequestHandler):
@@ -119,12 +117,12 @@ def _seconds_until_all_have_it(lab: Lab, names: Sequence[str], began: float) -> 
     return max(parse_seconds(task["Status"]["Timestamp"]) for task in tasks) - began
 
 
-def _wait(lab: Lab, expected: Exit, *options: str, tree: Path = ROOT) -> None:
+def _wait(lab: Lab, expected: Exit, *options: str) -> None:
     wait = ["wait", f"{lab.mount}/db", "--timeout", "1h", *options]
     vault = {"VAULT_ADDR": lab.vault.address, "VAULT_TOKEN": lab.vault.token}
     result = subprocess.run(
         [sys.executable, "-P", "-m", "bridge", *wait],
-        env=lab.environ(PYTHONPATH=str(tree), **vault),
+        env=lab.environ(PYTHONPATH=str(ROOT), **vault),
         check=False,
         capture_output=True,
     )
@@ -204,25 +202,25 @@ def by_hand(lab: Lab, names: Sequence[str]) -> float:
     return _seconds_until_all_have_it(lab, names, began)
 
 
-def until_unused(lab: Lab, vault: Proxy, tree: Path, **more: Json) -> float:
-    """Return the seconds from a write until `wait --until unused` of a checkout exits with 0."""
-    _map(lab, ["api"], **more)
+def until_unused(lab: Lab, vault: Proxy, precheck: Json) -> float:
+    """Return the seconds from a write until `wait --until unused` exits with 0."""
+    _map(lab, ["api"], precheck=precheck)
     lab.rotate("db")
     lab.settings(vault=vault_as_init_writes(lab), rollout={"bake": "1s"})
     lab.service("api", replicas=1, update={"Order": "stop-first", "Monitor": 5 * _NANO})
     lab.swarm.wait_running(lab.name("api"), 1)
-    with Subject(tree).running(lab) as bridge:
+    with Subject(ROOT).running(lab) as bridge:
         eventually(lambda: lab.name("db") in lab.swarm.secret_names(lab.name("db")))
-        _wait(lab, Exit.DONE, "--instance", lab.name("bridge"), tree=tree)
+        _wait(lab, Exit.DONE, "--instance", lab.name("bridge"))
         assert bridge.stop() == 0
     lab.settings(rollout=AS_INIT_WRITES, poll={}, retain={})
-    with Subject(tree).running(lab) as bridge:
+    with Subject(ROOT).running(lab) as bridge:
         bridge.wait_for("state")
         _wait_for_poll(lab, vault)
         time.sleep(POLL / 2)
         written = time.time()
         lab.rotate("db")
-        _wait(lab, Exit.DONE, "--until", "unused", tree=tree)
+        _wait(lab, Exit.DONE, "--until", "unused")
         return time.time() - written
 
 
@@ -263,20 +261,15 @@ def main() -> None:
         closing(RunDirectory()) as directory,
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,
         closing(VaultServer(directory.path / "vault")) as vault,
-        checkout(WITHOUT_PRECHECK) as release,
         api_precheck() as precheck,
     ):
         vault.start()
         with _lab(directory.path / "many", swarm, vault) as (lab, proxy):
             _compare_with_by_hand(lab, proxy, precheck, options.services, options.phases)
         with _lab(directory.path / "one", swarm, vault) as (lab, proxy):
-            seconds = until_unused(lab, proxy, ROOT, precheck=precheck)
-        with _lab(directory.path / "control", swarm, vault) as (lab, proxy):
-            control = until_unused(lab, proxy, release)
-    print(
-        f"one service, until `wait --until unused` exits: {seconds:.0f} s; with 0.11.0:"
-        f" {control:.0f} s, {seconds / control:.2f} x; load {os.getloadavg()[1]:.1f}"
-    )
+            seconds = until_unused(lab, proxy, precheck)
+    load = os.getloadavg()[1]
+    print(f"one service, until `wait --until unused` exits: {seconds:.0f} s; load {load:.1f}")
 
 
 if __name__ == "__main__":
