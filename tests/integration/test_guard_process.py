@@ -19,7 +19,7 @@ from tests.support.processes import WAIT_TIMEOUT, eventually
 from tests.support.proxy import Proxy, pass_through
 
 ROOT = Path(__file__).parents[2]
-PAGE = ROOT / "docs/explanation/guard.md"
+PAGE = ROOT / "docs/design/guard.md"
 MAX_STATEMENTS = 6000
 
 _WRITE_MODULES = """
