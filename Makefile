@@ -31,7 +31,7 @@ IN_SHARE := $(addprefix --share=,$(SHARE))
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-in-docker playground quick quick-tests skip-notice test main-features everyday-tests test-simulations test-servers test-weekly times lint types types-macos contracts test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install may-install tag-is-version release clean
+.PHONY: help setup types-cache demo demo-in-docker playground quick quick-tests skip-notice test main-features everyday-tests test-simulations test-servers test-weekly times lint types types-macos contracts test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install may-install tag-is-version release clean
 
 # Prints a title, and then the description of each of some targets.
 group = printf '\n%s\n' '$(1)'; for target in $(2); do \
@@ -62,7 +62,12 @@ $(STAMP): requirements/dev.txt pyproject.toml
 	@touch $@
 
 setup: needs-test ## Install what `make test` needs: the virtual environment and, as root on Debian or Ubuntu, system packages
-	@$(MAKE) --silent $(BYTECODE)
+	@$(MAKE) --silent --jobs=2 $(BYTECODE) types-cache
+
+# The first check of the types reads all libraries. Its errors are left for `make types` to report.
+types-cache: $(STAMP)
+	@echo "Filling mypy's cache ..."
+	@$(BIN)/mypy >/dev/null || true
 
 # Otherwise the nine processes of the first `make test` would all compile the same modules at once.
 # A module that cannot be imported is left for the tests to report.

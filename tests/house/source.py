@@ -1,6 +1,7 @@
 """The bridge's modules, parsed for the checks."""
 
 import ast
+import gc
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
@@ -25,7 +26,10 @@ class Module:
 @cache
 def modules() -> tuple[Module, ...]:
     """Return all modules of the bridge."""
-    return tuple(_modules())
+    gc.collect()  # so that no garbage is frozen, with its warning about an unclosed file
+    parsed = tuple(_modules())
+    gc.freeze()  # else each full collection in the later tests walks all these trees
+    return parsed
 
 
 def _modules() -> Iterator[Module]:

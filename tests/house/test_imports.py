@@ -1,6 +1,7 @@
 """No import goes round, and no file imports a test file. ``make contracts`` checks the layers."""
 
 import ast
+import re
 from graphlib import TopologicalSorter
 
 import grimp
@@ -10,6 +11,8 @@ from tests.house.source import ROOT, modules
 
 
 def imports_a_test_file(text):
+    if not re.search(r"(?<!def )\btest_", text):
+        return False  # to parse all files would take seconds
     for node in ast.walk(ast.parse(text)):
         if not isinstance(node, ast.Import | ast.ImportFrom):
             continue
