@@ -4,8 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from tests.model.harness.providers import Mode
 from tests.model.harness.runs import in_batches, run, run_batch
 from tests.model.models.revoking import DB, KEY, OTHER, Revoking, secret, url_with
+from tests.model.models.unreliable_providers import UnreliableProviders
 
 STEPS = 6
 
@@ -18,6 +20,31 @@ def test_a_team_does_what_the_bridge_says(seed):
 @in_batches
 def test_a_team_does_so_in_many_histories(batch):
     run_batch(Revoking, batch, examples=300, steps=STEPS)
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_no_provider_makes_it_lock_an_account_or_free_a_value_for_a_typo(seed):
+    run(UnreliableProviders, seed, steps=STEPS)
+
+
+@in_batches
+def test_no_provider_does_so_in_many_histories(batch):
+    run_batch(UnreliableProviders, batch, examples=200, steps=STEPS)
+
+
+@pytest.mark.parametrize("mode", Mode)
+def test_a_typo_and_its_correction_at_each_kind_of_provider(mode):
+    model = UnreliableProviders()
+    model.begin("template", mode)
+    first = model.current("app")["KEY"]
+    model.a_value_is_rotated("KEY", is_typo=True)
+    model.the_operator_acts("approve")
+    assert first not in model.revoked
+    model.a_value_is_rotated("KEY", is_typo=False)
+    model.the_periodic_tries_are_due(25)
+    model.teardown()
+    assert not model.providers.locked
+    assert first in model.revoked or mode not in (Mode.SOUND, Mode.LOCKS)
 
 
 def team(form, checks=(DB, KEY), embedding=0):

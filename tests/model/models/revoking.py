@@ -6,12 +6,10 @@ only the outputs of the bridge, and none of its labels or rules.
 
 import copy
 import itertools
-from concurrent.futures import Future
 from dataclasses import replace
 from unittest.mock import patch
 from urllib.parse import quote
 
-from bridge.apply import prechecks
 from bridge.cli import adopt_variables
 from bridge.cli.wait.follow import (
     closing_lines,
@@ -21,7 +19,7 @@ from bridge.cli.wait.follow import (
 )
 from bridge.decide.inputs.inferred import resolve_without_vault
 from bridge.model.configuration.desired import Content, Desired, DesiredSecret, Format, Rollout
-from bridge.model.configuration.probe import Engine, Precheck, PrecheckFailure
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.swarm.service import STACK_LABEL
 from bridge.model.versions.outcome import Version
 from bridge.report.revocation import revocation_lines
@@ -29,6 +27,7 @@ from bridge.report.status.table import status_json
 from bridge.report.vault_status.verdict import WaitGoal
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
+from tests.model.harness.providers import Providers
 from tests.model.harness.runs import EITHER, step
 from tests.model.harness.status import Status
 from tests.support.commands import local_operator
@@ -102,24 +101,16 @@ class Revoking(Bench):
 
     def __init__(self):
         super().__init__()
-        self.values, self.accepted, self.refused = [], set(), set()
+        self.providers = Providers(self.needed)
+        self.values, self.accepted = [], self.providers.accepted
+        self.refused = set()
         self.revoked, self.texts = {}, {}
         self.ids, self.legacy = {}, {}
         self._numbers = itertools.count(1)
         self._judged = None
 
     def _run(self, *args, **options):
-        def at_once(call):
-            result = Future()
-            result.set_result(call())
-            return result
-
-        def try_value(precheck, fields):
-            if fields[precheck.password_field] in self.accepted:
-                return None
-            return PrecheckFailure("it is refused", is_refusal=True)
-
-        with patch.multiple(prechecks, start_in_thread=at_once, try_value=try_value):
+        with self.providers.answering():
             return super()._run(*args, **options)
 
     # --- the team --------------------------------------------------------------------------------
@@ -138,6 +129,7 @@ class Revoking(Bench):
         self.tick()
         known = self.current(path) if self.vault.current(path) else {}
         number = self.vault.put(path, known | fields)
+        self.providers.somebody_asks()
         self.texts[self.created(path, number)] = known | fields
 
     def created(self, path, number):
@@ -350,6 +342,7 @@ class Revoking(Bench):
         needed = self.needed()
         assert not {value: by for value, by in self.revoked.items() if value in needed}
         assert not needed & self.refused, "a value that its precheck refuses is handed out"
+        assert not self.providers.violations, "an account has two refused logins in a row"
 
     def revoke_what_is_allowed(self):
         allowed = {"status": self.freed_by_status()}
@@ -364,10 +357,19 @@ class Revoking(Bench):
                 allowed[f"wait {path} {fields}"] = self.freed_by(result, path) if is_true else set()
         for output, freed in allowed.items():
             for created, field in freed:
+                assert self.has_working_successor(created, field), f"{output} frees it for a typo"
                 for value in self.values_in(self.texts[created][field]):
                     self.accepted.discard(value)
                     self.revoked.setdefault(value, output)
         self.nothing_needs_a_value_that_does_not_work()
+
+    def has_working_successor(self, created, field):
+        """Return whether a later write has a value in this field that is no typo."""
+        later = {
+            fields[field] for at, fields in self.texts.items() if at > created and field in fields
+        }
+        right = self.accepted.union(self.revoked)
+        return any(self.values_in(text) <= right for text in later - {self.texts[created][field]})
 
     def wait(self, path, fields=(), *, has_tested=False):
         number = self.vault.current(path)
