@@ -2,6 +2,8 @@
 
 import pytest
 
+from bridge.decide.status.advice import advice_steps_for
+from bridge.model.advice.step import Command
 from bridge.model.configuration.desired import Retain
 from bridge.model.reasons import Reason
 from tests.model.harness.operated import Operated, entry
@@ -79,9 +81,14 @@ def test_the_alias_and_the_advice_follow_a_service_that_returns(action, wrong):
     bench.vault.away = wrong == "sealed"
     bench.run("rollback db --to 1")
     bench.specs.clear()
+    advised_after_failure = []
     for _ in range(40):
         bench.seconds_pass(1)
-        assert "again: `vault-bridge resume" not in bench.advice("db")
+        condition = bench.condition("db")
+        if condition.reason in (Reason.SERVICE_UNHEALTHY, Reason.ROLL_FAILED):
+            advised_after_failure += [step.action for step in advice_steps_for(condition)]
+    assert advised_after_failure
+    assert Command("resume") not in advised_after_failure, "it would let the poisoned v3 in"
     bench.vault.away = False
     bench.seconds_pass(90)
     assert bench.values == [bench.alias("db")] == ["p2"]
