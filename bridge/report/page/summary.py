@@ -144,17 +144,22 @@ def _secrets_headline(last_report: CycleReport, rows: Sequence[Row]) -> Headline
         (tone for section, tone in _SEVERITY_BY_SECTION.items() if counts[section]), Severity.GOOD
     )
     current = counts.pop(Attention.CURRENT, 0)
-    all_well = "Nothing needs attention."
-    if with_step := sum(bool(row.to_do) for row in rows):
-        all_well = f"{with_step:,} {'has' if with_step == 1 else 'have'} a next step."
     if len(rows) == 1:
         singular, _ = _VERBS[rows[0].standing]
-        return Headline(tone, f"The secret {singular}.", all_well if current else "")
+        return Headline(
+            tone, f"The secret {singular}.", _sentence_if_all_current(rows) if current else ""
+        )
     total = f"{len(rows):,} secrets"
     if current == len(rows):
-        return Headline(tone, f"All {total} are current.", all_well)
+        return Headline(tone, f"All {total} are current.", _sentence_if_all_current(rows))
     verb = "is" if current == 1 else "are"
     return Headline(tone, f"{current:,} of {total} {verb} current.", _counts_sentence(counts))
+
+
+def _sentence_if_all_current(rows: Sequence[Row]) -> str:
+    if with_step := sum(bool(row.to_do) for row in rows):
+        return f"{with_step:,} {'has' if with_step == 1 else 'have'} a next step."
+    return "Nothing needs attention."
 
 
 def _counts_sentence(counts: Counter[Attention]) -> str:
