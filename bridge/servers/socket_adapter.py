@@ -2,6 +2,7 @@
 
 import socket
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from requests.adapters import HTTPAdapter
@@ -21,6 +22,11 @@ class SocketAdapter(HTTPAdapter):
         self._pool = HTTPConnectionPool("localhost", open_socket=open_socket)
         self._pool.ConnectionCls = _Connection
 
+    @classmethod
+    def for_file(cls, path: str) -> SocketAdapter:
+        """Return an adapter for a Unix socket."""
+        return cls(partial(_open_unix_socket, path))
+
     def get_connection_with_tls_context(self, *_: Any, **__: Any) -> HTTPConnectionPool:
         """Return the only pool: there is no other address, no proxy and no TLS."""
         return self._pool
@@ -28,6 +34,17 @@ class SocketAdapter(HTTPAdapter):
     def close(self) -> None:
         """Close the connections."""
         self._pool.close()
+
+
+def _open_unix_socket(path: str, timeout: float) -> socket.socket:
+    connection = socket.socket(socket.AF_UNIX)
+    connection.settimeout(timeout)
+    try:
+        connection.connect(path)
+    except OSError:
+        connection.close()
+        raise
+    return connection
 
 
 class _Connection(HTTPConnection):

@@ -1,4 +1,4 @@
-"""Requests to the engine at its own API version. Only this module imports the docker SDK.
+"""Requests to the engine at its own API version.
 
 If the API version is older than the engine's, the engine silently deletes the fields of a service
 that this version does not have. If it is newer, the engine refuses requests. The engine may be
@@ -15,11 +15,10 @@ import zlib
 from collections.abc import Iterator, Mapping
 from math import inf
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import urlencode, urlsplit
 
-import docker
 import requests
-from docker.errors import DockerException
+from requests.adapters import HTTPAdapter
 
 from bridge import LEAST_ENGINE_API, __version__
 from bridge.errors import (
@@ -46,6 +45,7 @@ from bridge.model.text.json_lists import CHUNK_SIZE, parse_items
 from bridge.model.text.masking import mask_engine_text
 from bridge.runtime.clock import boot_clock
 from bridge.runtime.counters import ENGINE, RequestOutcome
+from bridge.servers.prepared_session import PreparedSession
 from bridge.servers.socket_adapter import SocketAdapter
 from bridge.servers.swarm.ssh import SshClientSocket, SshFailed
 from bridge.servers.tls import TlsAdapter, cause_chain, client_context, tls_failure_reason, tls_hint
@@ -99,7 +99,9 @@ _NOT_A_MANAGER = (
 
 _VERSION_MISMATCH = re.compile(r"client version \S+ is too (old|new)")
 
-_TRANSPORT_ERRORS = (DockerException, requests.exceptions.RequestException, OSError, ValueError)
+_TRANSPORT_ERRORS = (OSError, ValueError)  # which include those of `requests`
+
+_SOCKET_URL = "http://localhost"
 
 
 class Connection:
@@ -192,11 +194,9 @@ class Connection:
         session = self._session_with_known_api_version(verify_version=True)
         try:
             answer = session.get(
-                self._url(right.path_with({})),
-                params=params,
+                self._url(right.path_with({}), params),
                 stream=True,
                 timeout=(TIMEOUT, EVENT_STREAM_IDLE_TIMEOUT),
-                allow_redirects=False,
             )
             with answer:
                 self._raise_if_denied(right, answer)
@@ -224,13 +224,7 @@ class Connection:
         session = self._session_with_known_api_version(verify_version=verify_version)
         try:
             answer = _send_and_count(
-                session,
-                right.method,
-                self._url(path),
-                stream=right is SECRETS,
-                params=params,
-                data=None if body is None else json.dumps(body),
-                headers={"Content-Type": "application/json"},
+                session, right.method, self._url(path, params), stream=right is SECRETS, json=body
             )
         except _TRANSPORT_ERRORS as error:
             self.close()
@@ -242,8 +236,9 @@ class Connection:
             self._version, self._version_confirmed_at = "", -inf
         return answer
 
-    def _url(self, path: str) -> str:
-        return f"{self._base}/v{self._version}{path}"
+    def _url(self, path: str, params: Json | None) -> str:
+        query = f"?{urlencode(params)}" if params else ""
+        return f"{self._base}/v{self._version}{path}{query}"
 
     # --- API version -----------------------------------------------------------------------------
 
@@ -387,8 +382,8 @@ def _send_and_count(
     session: requests.Session, method: str, url: str, **options: Any
 ) -> requests.Response:
     """Send a request, and count its outcome for the metrics."""
-    try:  # a redirect would forward the body
-        answer = session.request(method, url, timeout=TIMEOUT, allow_redirects=False, **options)
+    try:
+        answer = session.request(method, url, timeout=TIMEOUT, **options)
     except _TRANSPORT_ERRORS:
         ENGINE.add(RequestOutcome.NO_ANSWER)
         raise
@@ -401,24 +396,21 @@ def _send_and_count(
 
 def _new_session_and_base_url(settings: DockerSettings) -> tuple[requests.Session, str]:
     """Return a session for the engine and its base URL; nothing is sent."""
-    session: requests.Session
-    if settings.host.startswith("ssh://"):
-        session, base = requests.Session(), "http+docker://localhost"
-        address = SshAddress.read(settings.host)
-        session.mount(base, SocketAdapter(lambda _timeout: SshClientSocket.connect_to(address)))
-    elif settings.host.startswith("tcp://"):
+    if settings.host.startswith("tcp://"):
         files = settings.ca_file, settings.cert_file, settings.key_file
         scheme, port = ("https", 2376) if any(files) else ("http", 2375)
         url = urlsplit(settings.host)
         host = re.sub(r":\d*$", "", url.netloc) or "127.0.0.1"
-        session, base = requests.Session(), f"{scheme}://{host}:{url.port or port}{url.path}"
-        if any(files):
-            session.mount("https://", TlsAdapter(client_context(*files)))
+        base = f"{scheme}://{host}:{url.port or port}{url.path}"
+        adapter: HTTPAdapter = TlsAdapter(client_context(*files)) if any(files) else HTTPAdapter()
+    elif settings.host.startswith("ssh://"):
+        base, address = _SOCKET_URL, SshAddress.read(settings.host)
+        adapter = SocketAdapter(lambda _timeout: SshClientSocket.connect_to(address))
     else:
-        # Naming a version keeps docker-py from requesting one before `trust_env` is off.
-        session = docker.APIClient(base_url=settings.host, version=LEAST_ENGINE_API)
-        base = session.base_url
-    session.trust_env = False
+        base = _SOCKET_URL  # Docker's clients add a missing slash too
+        adapter = SocketAdapter.for_file(f"/{settings.host.removeprefix('unix://').lstrip('/')}")
+    session = PreparedSession(base)
+    session.mount(base, adapter)
     return session, base
 
 

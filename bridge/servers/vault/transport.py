@@ -3,14 +3,12 @@
 import re
 import socket
 import time
-from functools import partial
-from typing import Any
 
 import requests
-from requests.cookies import extract_cookies_to_jar
 
 from bridge.errors import VaultUnreachable
 from bridge.model.configuration.settings import VaultSettings
+from bridge.servers.prepared_session import PreparedSession
 from bridge.servers.socket_adapter import SocketAdapter
 from bridge.servers.tls import (
     TlsAdapter,
@@ -33,10 +31,9 @@ def base_url(settings: VaultSettings) -> str:
 
 def open_session(settings: VaultSettings) -> requests.Session:
     """Return a session that ignores the environment. Reads the PEM files; raises ``OSError``."""
-    session = _Session(base_url(settings), settings.headers)
+    session = PreparedSession(base_url(settings), settings.headers)
     if settings.address.startswith(_UNIX):
-        path = settings.address.removeprefix(_UNIX)
-        session.mount("http://", SocketAdapter(partial(_open_unix_socket, path)))
+        session.mount("http://", SocketAdapter.for_file(settings.address.removeprefix(_UNIX)))
         return session
     if settings.proxy:
         session.proxies = {"all": settings.proxy}
@@ -120,41 +117,3 @@ _DIAGNOSES = (
     (socket.gaierror, "its name is not known", "correct `vault.address`, or check DNS"),
     (TimeoutError, "no answer in time", "is a firewall blocking it? See `vault.address`"),
 )
-
-
-class _Session(requests.Session):
-    """Prepares the common part of all requests once, which saves much of the CPU of a read."""
-
-    def __init__(self, base: str, headers: tuple[tuple[str, str], ...]) -> None:
-        super().__init__()
-        self.headers.update(headers)
-        self.trust_env = False
-        self._base = f"{base.rstrip('/')}/"
-        self._template = self.prepare_request(requests.Request("GET", self._base))
-
-    def request(self, method: Any, url: Any, *_: Any, **options: Any) -> requests.Response:
-        """Send ``headers`` and ``json`` to a URL that is quoted already; follow no redirect."""
-        request = self._template.copy()
-        request.method, request.url = method.upper(), f"{request.url}{url.removeprefix(self._base)}"
-        request.headers.update(options["headers"])
-        if options["json"] is not None:
-            request.prepare_body(None, None, options["json"])
-        if self.cookies:  # of a sticky load balancer
-            request.prepare_cookies(self.cookies)
-        adapter = self.get_adapter(url)
-        answer = adapter.send(request, timeout=options["timeout"], proxies=self.proxies)
-        if "Set-Cookie" in answer.headers:
-            extract_cookies_to_jar(self.cookies, request, answer.raw)  # type: ignore[no-untyped-call]
-        answer.content  # noqa: B018 - read here, where the caller can stop waiting
-        return answer
-
-
-def _open_unix_socket(path: str, timeout: float) -> socket.socket:
-    connection = socket.socket(socket.AF_UNIX)
-    connection.settimeout(timeout)
-    try:
-        connection.connect(path)
-    except OSError:
-        connection.close()
-        raise
-    return connection

@@ -237,7 +237,7 @@ def test_a_socket_that_we_may_not_use_comes_with_the_remedy(
     def refuse(*_: object, **__: object) -> None:
         raise requests.exceptions.ConnectionError("PermissionError(13, 'Permission denied')")
 
-    monkeypatch.setattr(requests.Session, "request", refuse)
+    monkeypatch.setattr(requests.adapters.HTTPAdapter, "send", refuse)
     swarm = Swarm(DockerSettings("unix:///run/x/docker.sock"))
     with pytest.raises(
         SwarmUnreachable, match="the bridge's user may not use the socket"
@@ -278,7 +278,7 @@ def test_a_private_ca_is_accepted_and_chain_and_name_are_verified(tmp_path):
 )
 def test_a_host_without_a_port_gets_dockers_default_port(tmp_path, monkeypatch, tls, url):
     sent = Mock(side_effect=requests.exceptions.ConnectionError)
-    monkeypatch.setattr(requests.Session, "send", sent)
+    monkeypatch.setattr(requests.adapters.HTTPAdapter, "send", sent)
     ca_file = str(Authority(tmp_path / "ca").file) if tls else ""
     with pytest.raises(SwarmUnreachable):
         Swarm(DockerSettings("tcp://[::1]", plaintext=not tls, ca_file=ca_file)).info()
