@@ -20,6 +20,7 @@ from collections.abc import Callable, Generator
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from math import inf
+from queue import SimpleQueue
 
 from bridge.errors import Cancelled
 from bridge.runtime.clock import boot_clock
@@ -209,6 +210,10 @@ class Cancellation:
         wakeup.wait(min(seconds, LEASE_CHECK_INTERVAL, self._seconds_until_cancellation()))
 
 
+_idle_threads: list[SimpleQueue[Callable[[], None]]] = []
+"""The inboxes of threads whose call has returned. A new thread costs as much CPU as a request."""
+
+
 def start_in_thread[T](call: Callable[[], T]) -> Future[T]:
     """Start a call in a thread that, unlike those of an executor, does not delay the exit."""
     result: Future[T] = Future()
@@ -219,5 +224,16 @@ def start_in_thread[T](call: Callable[[], T]) -> Future[T]:
         except BaseException as error:  # noqa: BLE001 - raised where the result is taken
             result.set_exception(error)
 
-    threading.Thread(target=work, daemon=True).start()
+    try:
+        inbox = _idle_threads.pop()
+    except IndexError:
+        inbox = SimpleQueue()
+        threading.Thread(target=_work_through, args=(inbox,), daemon=True).start()
+    inbox.put(work)
     return result
+
+
+def _work_through(inbox: SimpleQueue[Callable[[], None]]) -> None:
+    while True:
+        inbox.get()()  # no variable keeps the call, which may hold a secret value
+        _idle_threads.append(inbox)
