@@ -258,7 +258,7 @@ class VaultSchedule:
         """Return when the next request is due; infinity while all units are being read."""
         if self.is_vault_unavailable:
             return inf if self._probing or not self._due else self.resumes_at
-        first = self._index_of_unit_due_first()
+        first = self._index_due_first(self._heap)
         return inf if first is None else max(self._due[first], self._not_before)
 
     def take_due_unit(self, now: float) -> ReadUnit | None:
@@ -266,19 +266,16 @@ class VaultSchedule:
         if self.next_due_at() > now:
             return None
         # An update may be waiting for a wanted unit, while a thousand preferred ones are overdue.
-        urgent = self._due_unit_indexes(self._wanted, now) or self._due_unit_indexes(
-            self._preferred, now
-        )
-        number = min(urgent, key=self._due.__getitem__, default=self._index_of_unit_due_first())
+        wanted = min(self._wanted, key=lambda number: self._due.get(number, inf), default=None)
+        first = self._index_due_first(self._heap)
+        urgent = (n for n in (wanted, self._index_due_first(self._preferred_heap)) if n is not None)
+        number = next((n for n in urgent if self._due.get(n, inf) <= now), first)
         if number is None:
             return None
         self._wanted.discard(number)
         self._due.pop(number, None)
         self._probing = self.is_vault_unavailable
         return self._units[number]
-
-    def _due_unit_indexes(self, numbers: Iterable[int], now: float) -> list[int]:
-        return [number for number in numbers if self._due.get(number, inf) <= now]
 
     def record_answer(self, unit: ReadUnit, started: float, pause: float = 0.0) -> None:
         """Schedule a unit's next read after an answer.
@@ -331,8 +328,8 @@ class VaultSchedule:
 
     def prioritize(self, sources: Iterable[Source]) -> None:
         """Give these sources priority among the due ones, until the next call."""
-        self._preferred.clear()
-        self._preferred.update(self._unit_of[s] for s in sources if s in self._unit_of)
+        self._preferred = {self._unit_of[s] for s in sources if s in self._unit_of}
+        self._preferred_heap = self._heap_of(self._preferred)
 
     def read_by(self, sources: Iterable[Source], when: float, *, first: bool = True) -> None:
         """Read these sources by ``when``; a request in flight that is older does not count.
@@ -360,7 +357,7 @@ class VaultSchedule:
         self.retry_by(now)
         for number in self._due:
             self._due[number] = now
-        self._heap = [(now, number) for number in sorted(self._due)]
+        self._heap, self._preferred_heap = self._heap_of(self._due), self._heap_of(self._preferred)
 
     def set_units(
         self, units: Sequence[ReadUnit], period: float, brisk: float | None = None
@@ -380,7 +377,7 @@ class VaultSchedule:
         self.period, self._fast_period = period, brisk or period
         self._rebuild(units, due, in_flight)
         self._wanted.update(self._unit_of[s] for s in wanted if s in self._unit_of)
-        self._preferred.update(self._unit_of[s] for s in preferred if s in self._unit_of)
+        self.prioritize(preferred)
 
     def _rebuild(
         self,
@@ -391,24 +388,28 @@ class VaultSchedule:
         self._units = list(units)
         self._unit_of = {source: n for n, unit in enumerate(units) for source in unit}
         self._wanted: set[int] = set()
-        self._preferred: set[int] = set()
         self._due = {
             n: min(due.get(source, 0.0) for source in unit)
             for n, unit in enumerate(units)
             if id(unit) not in in_flight
         }
-        self._heap = [(when, number) for number, when in self._due.items()]
-        heapq.heapify(self._heap)
+        self._heap = self._heap_of(self._due)
+        self.prioritize(())
 
-    def _index_of_unit_due_first(self) -> int | None:
-        """Return the index of the unit that is due first, if any."""
-        while self._heap and self._due.get(self._heap[0][1]) != self._heap[0][0]:
-            heapq.heappop(self._heap)
-        return self._heap[0][1] if self._heap else None
+    def _heap_of(self, numbers: Iterable[int]) -> list[tuple[float, int]]:
+        return sorted((self._due[number], number) for number in numbers if number in self._due)
+
+    def _index_due_first(self, heap: list[tuple[float, int]]) -> int | None:
+        """Return the index of the heap's unit that is due first, if any."""
+        while heap and self._due.get(heap[0][1]) != heap[0][0]:
+            heapq.heappop(heap)
+        return heap[0][1] if heap else None
 
     def _set_due_time(self, number: int, when: float) -> None:
         self._due[number] = when
         heapq.heappush(self._heap, (when, number))
+        if number in self._preferred:
+            heapq.heappush(self._preferred_heap, (when, number))
 
 
 def poll_period_per_path(interval: float | None, units: int, max_rps: float) -> float:
