@@ -7,13 +7,18 @@ rotation lasts, since a rollout takes several cycles.
 
 from collections.abc import Callable
 from enum import IntEnum, auto
+from math import inf
 
 from bridge.model.cycle.actions import Action, Chain, CreateSecret, MintGeneration, SwitchAlias
 from bridge.model.cycle.plan import Plan, only_renews
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, State
 
 MIRROR_SECONDS = 2.0
-"""Seconds for which one cycle mirrors the secrets that services have or ask for."""
+"""Seconds for which one cycle mirrors the secrets that services have or ask for.
+
+Without a rotation that would wait, only the limit of the whole plan applies: each further cycle
+decides all secrets again if the services share one.
+"""
 
 BACKGROUND_SECONDS = 5.0
 """Seconds for which a cycle with nothing else to do works on the secrets without a service."""
@@ -55,7 +60,8 @@ class PlanSchedule:
         # No slice is shorter than the decision took, or many versions would cost their square.
         short = min(max(SHORTEST_SLICE, since_last_plan), MIRROR_SECONDS)
         has_queue = any(hold.reason == Reason.WAITING_FOR_TURN for hold in plan.holds)
-        self._mirror_seconds = short if has_queue else MIRROR_SECONDS
+        long = MIRROR_SECONDS if _replaces_a_version(plan) else inf
+        self._mirror_seconds = short if has_queue else long
         turns = set(map(self.turn_of, plan.chains))
         is_rotating = plan.moving or not turns.isdisjoint((Turn.MIRROR, Turn.ISSUE))
         self._background_seconds = short if is_rotating else BACKGROUND_SECONDS
@@ -85,3 +91,10 @@ class PlanSchedule:
         seconds = self._background_seconds if is_background else self._mirror_seconds
         now = self._clock()
         return now < self._deadlines.setdefault(is_background, now + seconds)
+
+
+def _replaces_a_version(plan: Plan) -> bool:
+    """Return whether any secret is on its way from one version to another."""
+    if any(isinstance(first, CreateSecret) and first.earlier for first, *_ in plan.chains):
+        return True
+    return any(c.state != State.SYNCED and len(c.versions) > 1 for c in plan.conditions)
