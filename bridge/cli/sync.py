@@ -80,7 +80,7 @@ def sync(
     screen = options.screen(first="Reading Vault and the swarm")
     configuration = options.load(warn=True)
     vault, log = Vault(configuration.settings.vault), logs.logger()
-    status = VaultStatusSink(lambda: vault, log)
+    status = VaultStatusSink(lambda: vault, log, starts_late=True)
     publishing = SinkDispatcher([screen, status], log)  # a terminal's error stops no rotation
     publishing.configure(configuration)
     plan, finished = None, False

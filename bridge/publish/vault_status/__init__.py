@@ -21,18 +21,24 @@ WRITE_INTERVAL = 0.5
 FINAL_WRITE_PAUSE = 0.1
 """The shorter pause before a cycle that leaves nothing to do, since ``wait`` may wait for it."""
 
+MANY_ACTIONS = 20
+"""More actions than one cycle of an ordinary rotation has."""
+
 
 class VaultStatusSink:
     """Writes the status while this bridge leads.
 
     Args:
         vault: Returns the bridge's Vault client, whose login and rate limit this sink shares.
+        starts_late: Whether it writes nothing during the first cycles, while each has many actions.
+            Those would outdate each document several times. Meanwhile no heartbeat vouches for any.
     """
 
     name = "vault_status"
 
-    def __init__(self, vault: Callable[[], Vault], log: Log) -> None:
+    def __init__(self, vault: Callable[[], Vault], log: Log, *, starts_late: bool = False) -> None:
         self._vault, self._log = vault, log
+        self._is_waiting = starts_late
         self._worker: _StatusWriterThread | None = None
 
     def configure(self, configuration: Configuration) -> None:
@@ -50,7 +56,8 @@ class VaultStatusSink:
 
     def publish(self, report: CycleReport) -> None:
         """Hand a cycle to the worker thread."""
-        if self._worker:
+        self._is_waiting = self._is_waiting and len(report.outcomes) > MANY_ACTIONS
+        if self._worker and not self._is_waiting:
             self._worker.cycles.append((report, self._worker.configuration, boot_clock()))
             if report.plan and report.plan.finished:
                 self._worker.wakeup.set()

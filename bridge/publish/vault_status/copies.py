@@ -57,6 +57,10 @@ class DocumentCache:
         """Return the documents that Vault may have, and should not."""
         return self._unwanted
 
+    def __contains__(self, key: str) -> bool:
+        """Return whether Vault may have a document, since it was listed, read or written."""
+        return key in self._copies
+
     def get(self, key: str) -> CachedDocument:
         """Return a copy; one that is not trusted if there is none."""
         return self._copies.get(key, CachedDocument())

@@ -191,6 +191,8 @@ class StatusWriter:
             self._write_heartbeat_if_due()
         elif self._clock() >= self._heartbeat_due and not self._heartbeats.error:
             self._copies.force_reread_of_oldest_document()  # somebody may have deleted it
+        if not self._listed:
+            self._removals.attempt_due_writes({SECRETS: None}, self._remove_or_list_documents)
         wanted = self._projection.documents
         due = {key: wanted[key] for key in self._copies.outdated() if wanted.get(key)}
         has_more = self._documents.attempt_due_writes(due, self._write_document_if_changed)
@@ -339,7 +341,8 @@ class StatusWriter:
         wanted = self._projection.documents.get(key) or self._projection.pages.get(key)
         path = self._folder + key
         assert wanted  # noqa: S101 - only those are due
-        copy = self._copies.get(key)
+        is_new = self._listed and key.startswith(SECRETS) and key not in self._copies
+        copy = CachedDocument(until=inf) if is_new else self._copies.get(key)
         # a write without an answer may have been carried out
         self._copies.put(key, CachedDocument())
         if copy.until <= self._clock():
