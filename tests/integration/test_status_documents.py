@@ -4,6 +4,7 @@ import json
 import time
 from contextlib import closing
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 import requests
@@ -14,7 +15,7 @@ from bridge.model.configuration.settings import (
 )
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.versions.documents import PathList
-from bridge.publish.vault_status import VaultStatusSink
+from bridge.publish.vault_status import MANY_ACTIONS, VaultStatusSink
 from bridge.sources.kv.source import KvPrefix
 from tests.integration.status_writer import DOCUMENT, scene, writes
 from tests.support.builders import NOW, PATH_CREATED, desired_of, plan_of, wanted, world_of
@@ -202,6 +203,32 @@ def test_after_a_trigger_only_a_later_heartbeat_counts_and_no_secret_is_taken_fo
 def test_the_clock_of_the_reader_does_not_matter(scene, monkeypatch):
     monkeypatch.setattr(time, "time", lambda: 4e9)
     assert scene.code() == 0
+
+
+def test_a_document_that_the_folder_lacks_is_not_read_before_it_is_created(scene):
+    scene.desired = desired_of(secrets=[wanted("new", path=scene.path), *scene.desired.secrets])
+    sent = scene.cycle(writer=scene.new_writer())
+    assert [method for method, name in sent if name == "new"] == ["POST"]
+    assert ("GET", "db") in sent
+    assert not scene.log.mock_calls
+
+
+def test_a_sync_writes_no_status_until_its_first_cycle_with_few_actions(scene):
+    scene.writer.withdraw_heartbeat("Stopped", "exited")
+    world, failing = scene.world(), scene.world(tasks=[])
+    quiet = CycleReport(at=NOW, took=0, world=world, plan=plan_of(scene.desired, world))
+    busy = replace(quiet, outcomes=(Mock(),) * (MANY_ACTIONS + 1))
+    for reports in ([busy], [busy, quiet]):
+        scene.proxy.exchanges.clear()
+        with closing(VaultStatusSink(lambda: scene.vault, scene.log, starts_late=True)) as sink:
+            sink.configure(scene.configuration())
+            for report in reports:
+                sink.publish(report)
+            if quiet in reports:
+                eventually(lambda: scene.code() == 0)
+                sink.publish(replace(busy, world=failing, plan=plan_of(scene.desired, failing)))
+                eventually(lambda: scene.code() == 3)
+        assert bool(scene.proxy.writes()) == (quiet in reports)
 
 
 def test_the_heartbeat_lives_only_while_cycles_succeed(scene):

@@ -30,11 +30,11 @@ class _Scene:
         self.start(aliases=False, names=[])
         self.rest()
 
-    def start(self, *, aliases: bool, names: list[str] = NAMES) -> None:
+    def start(self, *, aliases: bool, names: list[str] = NAMES, services=()) -> None:
         """Start a bridge that has ``db`` and these other secrets."""
         secrets = []
         for name in names:
-            secret = wanted(name, path=replace(PATH, path=name))
+            secret = wanted(name, *services, path=replace(PATH, path=name))
             secrets.append(replace(secret, aliases=(("", name),)) if aliases else secret)
             if name not in self.vault.documents:
                 self.vault.write(name, f"value of {name}")
@@ -90,3 +90,16 @@ def test_a_rotation_passes_the_first_versions_and_aliases_of_other_secrets(are_m
     for _ in range(4):
         scene.rest()
     assert {*NAMES, *(f"{name}_v1" for name in NAMES)} <= set(scene.names())
+
+
+@pytest.mark.parametrize(("writes", "expected"), [(0, 12), (1, 4)])
+def test_first_versions_are_mirrored_in_slices_only_beside_a_rotation(writes, expected):
+    scene = _Scene()
+    scene.swarm.deploy("web", 1, "pause")
+    scene.start(aliases=False, names=NAMES[:12], services=("web",))
+    for _ in range(writes):
+        scene.vault.write(PATH.path, "newer")
+    scene.slow_down()
+    before = len(scene.names())
+    scene.bridge.step(vault=True)
+    assert len(scene.names()) - before == expected

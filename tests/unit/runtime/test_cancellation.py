@@ -173,3 +173,12 @@ def test_hasty_cancellation_does_not_wait_for_a_write(cancellation: Cancellation
         with pytest.raises(Cancelled):
             hasty.run(call, write=True)
     assert not cancellation.has_abandoned_write
+
+
+def test_calls_share_threads_but_none_waits_for_a_call_that_hangs(cancellation):
+    release = threading.Event()
+    hanging = module.start_in_thread(release.wait)
+    threads = {cancellation.run(threading.current_thread) for _ in range(200)}
+    assert not hanging.done()
+    release.set()
+    assert len(threads) < 100
