@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from contextlib import closing, suppress
 
+from bridge.apply.version_reader import version_reader
 from bridge.check.contents import check_templates_fit_credentials, check_templates_read_fields
 from bridge.check.credentials import (
     check_credentials,
@@ -49,7 +50,6 @@ def check(
     if settings.http:
         yield from check_http(settings.http)
     yield from check_notification_urls(settings.notify)
-    yield from check_prechecks(desired)
     yield from check_templates_read_fields(desired)
     with (
         closing(Vault.for_command(settings.vault)) as vault,
@@ -57,10 +57,12 @@ def check(
     ):
         readers = swarm if values else None
         vault_view = yield from check_vault(vault, desired, settings, now, readers=readers)
+        world = None
         if vault_view is not None:
             view = None
             with suppress(BridgeError):  # the check of the swarm reports that
                 view = read_swarm_view(swarm, desired.instance, now)
+                world = World(vault_view, view)
             yield from check_templates_fit_credentials(vault, view, desired)
             yield from check_credentials(vault, vault_view, view, desired, now)
             yield from check_windows(vault, vault_view, desired, now)
@@ -68,9 +70,9 @@ def check(
                 yield from check_rights_for_credentials_without_entry(
                     vault, view, desired, settings.vault
                 )
-            if view and memory_limit:
-                world = World(vault_view, view)
+            if world and memory_limit:
                 yield from check_memory(vault, world, desired, memory_limit, values=values)
+        yield from check_prechecks(desired, world, version_reader(vault), now)
         yield from check_status_can_be_written_to_vault(vault, desired, settings.vault)
         yield from check_access_to_requests_in_vault(vault, desired.instance, settings.vault)
         yield from check_audit(vault, settings)

@@ -1,74 +1,226 @@
-"""Checks that `verify` passes and `precheck` can run; otherwise every rotation would fail."""
+"""Checks that `verify` and `precheck` pass as things are; otherwise every rotation would fail.
 
-import secrets
-from collections.abc import Container, Iterator
+A check stores nothing, so it cannot know that its last run has ended with a refused login. So it
+never logs in to MySQL or MariaDB, which lock an account after a few of those. Nor does it log in
+as a user whom the bridge has last seen refused, or twice as one that it sees refused itself.
+"""
+
+from collections.abc import Container, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from itertools import chain
+from operator import attrgetter
 
-from bridge.errors import Exit
-from bridge.model.configuration.desired import Desired
-from bridge.model.configuration.probe import Engine, Precheck, probe_for
+from bridge.apply.version_reader import ReadVersion
+from bridge.decide.inputs.resolve import resolve_to_whole_paths
+from bridge.decide.versions.controls import try_with_controls
+from bridge.decide.versions.presented import values_as_delivered
+from bridge.errors import Exit, VaultError
+from bridge.model.configuration.desired import Desired, DesiredSecret
+from bridge.model.configuration.probe import (
+    Engine,
+    Precheck,
+    PrecheckFailure,
+    digest_of_prechecks,
+    probe_for,
+)
+from bridge.model.cycle.world import World
+from bridge.model.logins import login_of
 from bridge.model.reporting.findings import Finding, Level
-from bridge.servers.database_login import has_driver, why_database_is_unreachable
+from bridge.model.swarm.view import SwarmView, group_by_key
+from bridge.model.versions.documents import Unreadable
+from bridge.model.versions.source import Identity
+from bridge.servers.database_login import (
+    has_driver,
+    why_database_is_unreachable,
+    why_driver_is_missing,
+)
 from bridge.servers.prechecks import try_value
 from bridge.servers.probe_attempt import ProbeAttempt
+from bridge.servers.tls import UnusablePem, client_context
 
 MAX_PARALLEL_CHECKS = 8
 
 
-def check_prechecks(desired: Desired) -> Iterator[Finding]:
-    """Try a wrong value at each ``precheck`` of a KV secret, and only connect to the others."""
-    uses = [
-        (f"secrets.{secret.name}.precheck", precheck, secret.leased)
-        for secret in desired.secrets
-        for precheck in secret.prechecks
-    ]
-    for number, tree in enumerate(desired.trees):
-        uses += [(f"trees.{number}.precheck", precheck, False) for precheck in tree.prechecks]
+@dataclass(frozen=True, kw_only=True, slots=True)
+class _Value:
+    """The value in use of a secret, or else the one that it will get first.
+
+    Attributes:
+        has_successor: Whether Vault has a later version, which the server may expect by now.
+        stored_refusal: The bridge's message, if its last try has ended with a refused login.
+    """
+
+    name: str
+    fields: Mapping[str, str] = field(repr=False)
+    has_successor: bool
+    stored_refusal: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class _Use:
+    """One precheck of one entry of the configuration."""
+
+    where: str
+    precheck: Precheck
+    is_issued: bool
+    value: _Value | None
+
+    @property
+    def account(self) -> tuple[str, int, str]:
+        user = login_of(self.precheck, self.value.fields if self.value else {}).user
+        return self.precheck.host, self.precheck.port, user
+
+
+def check_prechecks(
+    desired: Desired, world: World | None, read: ReadVersion, now: float
+) -> Iterator[Finding]:
+    """Try the value in use at each ``precheck`` of a KV secret, and only connect to the others.
+
+    Args:
+        world: None if Vault or the swarm cannot be read.
+    """
+    by_account = group_by_key((use.account, use) for use in _uses(desired, world, read, now))
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as pool:
-        distinct = dict.fromkeys((precheck, leased) for _, precheck, leased in uses)
-        findings = {
-            (precheck, leased): pool.submit(_check_precheck, precheck, is_issued=leased)
-            for precheck, leased in distinct
-        }
-    for where, precheck, leased in uses:
-        yield replace(findings[precheck, leased].result(), where=where)
+        findings = pool.map(lambda uses: list(_check_account(uses)), by_account.values())
+        yield from chain.from_iterable(findings)
 
 
-def _check_precheck(precheck: Precheck, *, is_issued: bool) -> Finding:
+def _uses(desired: Desired, world: World | None, read: ReadVersion, now: float) -> Iterator[_Use]:
+    def value_of(secret: DesiredSecret) -> _Value | None:
+        with suppress(VaultError):  # the check of its path reports that
+            return _value_in_use(secret, desired, world, read, now) if world else None
+        return None
+
+    for secret in desired.secrets:
+        value = value_of(secret) if secret.prechecks and not secret.leased else None
+        for precheck in secret.prechecks:
+            yield _Use(f"secrets.{secret.name}.precheck", precheck, secret.leased, value)
+
+    # A tree may have thousands of paths, and one of them shows whether its precheck works.
+    trees = {number: tree for number, tree in enumerate(desired.trees) if tree.prechecks}
+    resolved = resolve_to_whole_paths(desired, world).desired.secrets if world and trees else ()
+    for number, tree in trees.items():
+        paths = (secret for secret in resolved if secret.prechecks is tree.prechecks)
+        value = next(filter(None, map(value_of, paths)), None)
+        for precheck in tree.prechecks:
+            yield _Use(f"trees.{number}.precheck", precheck, is_issued=False, value=value)
+
+
+def _value_in_use(
+    secret: DesiredSecret, desired: Desired, world: World, read: ReadVersion, now: float
+) -> _Value | None:
+    document = world.vault.paths.get(secret.source)
+    current = None
+    if document is not None and not isinstance(document, Unreadable):
+        _, current = secret.source.current(document, now)
+    swarm, instance = world.swarm, desired.instance
+    own = [v for v in swarm.versions_of(instance, secret.name) if v.shape == secret.content.shape]
+    mirrored = (
+        version.identity
+        for version in (*own, *swarm.versions_of_fields(instance, secret.name))
+        if version.identity.source == secret.source
+        and not (version.is_quarantined_for_all or version.identity.is_hand_made)
+    )
+    identity = max(mirrored, key=attrgetter("order"), default=current)
+    if not isinstance(identity, Identity) or (fields := read(identity)) is None:
+        return None
+    return _Value(
+        name=f"version {identity.version} of {secret.source}",
+        fields=values_as_delivered(fields, secret, desired),
+        has_successor=isinstance(current, Identity) and current != identity,
+        stored_refusal=_stored_refusal(secret, swarm),
+    )
+
+
+def _stored_refusal(secret: DesiredSecret, swarm: SwarmView) -> str | None:
+    verdict = swarm.verdicts.get(secret.name)
+    tries = verdict.tries if verdict else None
+    if not (verdict and tries and tries.may_lock and tries.count):
+        return None
+    return verdict.message if tries.digest == digest_of_prechecks(secret.prechecks) else None
+
+
+def _check_account(uses: Sequence[_Use]) -> Iterator[Finding]:
+    """Check the prechecks that log in as one user at one server, one after the other."""
+    unreachable = why_database_is_unreachable(uses[0].precheck.host, uses[0].precheck.port)
+    refusal = next(filter(None, (use.value and use.value.stored_refusal for use in uses)), None)
+    failures: dict[object, PrecheckFailure | None] = {}
+    for use in uses:
+        precheck, value = use.precheck, use.value
+        if obstacle := _obstacle(use, unreachable):
+            yield obstacle
+            continue
+        if use.is_issued:  # a login would need a new credential
+            yield Finding(Level.OK, use.where, f"{precheck} accepts connections")
+            continue
+        if value is None:
+            yield _untried(use, "no value of it can be read yet")
+            continue
+
+        key = precheck, *map(value.fields.get, sorted(precheck.fields))
+        if key not in failures:
+            if refusal and precheck.engine != Engine.HTTP:
+                cause = f"a second refused login could lock the account. The first was: {refusal}"
+                yield replace(_untried(use, cause), level=Level.WARNING)
+                continue
+            if precheck.engine == Engine.MYSQL:
+                cause = "a refused login could lock the account. The bridge itself will try it"
+                yield _untried(use, cause)
+                continue
+            failures[key] = try_with_controls(precheck, value.fields, None, try_value)
+        failure = failures[key]
+        if failure and (failure.is_refusal or failure.is_answer) and not failure.is_unsent:
+            refusal = failure.message
+        yield _finding_for_try(use, value, failure)
+
+
+def _obstacle(use: _Use, unreachable: str | None) -> Finding | None:
+    """Return the finding on what keeps the bridge from asking a server at all."""
+    precheck = use.precheck
     if not has_driver(precheck.engine):
-        extra = f"vault-swarm-bridge[{precheck.engine}]"
-        message = f"the driver for {precheck} is missing: install {extra}"
-        return Finding(Level.ERROR, "", message, Exit.HELD)
-    if failure := why_database_is_unreachable(precheck.host, precheck.port):
-        effect = "no credential would be delivered" if is_issued else "new values would wait"
+        message = f"{precheck}: {why_driver_is_missing(precheck.engine)}"
+        return Finding(Level.ERROR, use.where, message, Exit.HELD)
+    effect = "no credential would be delivered" if use.is_issued else "new values would wait"
+    if unreachable:
         message = (
-            f"{precheck}: {failure}, so {effect}; correct the address,"
-            f" or connect the bridge to the {'database' if is_issued else 'server'}'s network"
+            f"{precheck}: {unreachable}, so {effect}; correct the address,"
+            f" or connect the bridge to the {'database' if use.is_issued else 'server'}'s network"
         )
         # The database of a KV value may be deployed only once the first version is mirrored.
-        level, code = (Level.ERROR, Exit.HELD) if is_issued else (Level.WARNING, Exit.DONE)
-        return Finding(level, "", message, code, unreachable=precheck.host)
-    # An issued login would need a new credential, and MySQL counts a wrong one against its user.
-    if is_issued or (precheck.engine == Engine.MYSQL and precheck.user):
-        return Finding(Level.OK, "", f"{precheck} accepts connections")
-    return _check_wrong_value(precheck)
+        level, code = (Level.ERROR, Exit.HELD) if use.is_issued else (Level.WARNING, Exit.DONE)
+        return Finding(level, use.where, message, code, unreachable=precheck.host)
+    try:
+        if precheck.ca_file:
+            client_context(precheck.ca_file)
+    except UnusablePem as error:
+        # Only the stack's service may have that file.
+        message = f"{error.strerror}. Unless the bridge has that file, {effect}"
+        return Finding(Level.WARNING, use.where, message)
+    return None
 
 
-def _check_wrong_value(precheck: Precheck) -> Finding:
-    """Try a random value in each field: a precheck that accepts it tests nothing."""
-    failure = try_value(precheck, {name: secrets.token_hex(16) for name in precheck.fields})
-    # PostgreSQL says that a role does not exist only after it has let the client in.
-    if failure is None or failure.message.endswith('role "..." does not exist'):
-        message = (
-            f"{precheck} accepts a wrong value, so it tests nothing; name a URL that needs the"
-            " value, or let the server ask the bridge for a password"
-        )
-        return Finding(Level.ERROR, "", message, Exit.HELD)
-    if failure.is_refusal:
-        return Finding(Level.OK, "", f"{precheck} refuses a wrong value")
-    message = f"a wrong value got no clear refusal, so a typo would not either: {failure.message}"
-    return Finding(Level.WARNING, "", message)
+def _untried(use: _Use, cause: str) -> Finding:
+    message = f"{use.precheck} accepts connections, but the value was not tried, since {cause}"
+    return Finding(Level.NOTE, use.where, message)
+
+
+def _finding_for_try(use: _Use, value: _Value, failure: PrecheckFailure | None) -> Finding:
+    if failure is None:
+        message = f"{use.precheck} accepts {value.name}, and refuses a wrong value"
+        return Finding(Level.OK, use.where, message)
+    if failure.is_blind:
+        advice = "name a URL that needs the value, or let the server ask the bridge for a password"
+        return Finding(Level.ERROR, use.where, f"{failure.message}; {advice}", Exit.HELD)
+    message = f"{value.name} does not pass: {failure.message}"
+    if not (failure.is_refusal or failure.is_answer):
+        return Finding(Level.WARNING, use.where, message)
+    if value.has_successor:
+        message += ". Correct `precheck`, unless the server has moved to Vault's newer version"
+        return Finding(Level.WARNING, use.where, message)
+    message += ". Correct `precheck`, or write a value that the server accepts"
+    return Finding(Level.ERROR, use.where, message, Exit.HELD)
 
 
 def check_probes(desired: Desired, services: Container[str]) -> Iterator[Finding]:

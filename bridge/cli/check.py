@@ -44,8 +44,8 @@ def check(options: Options, *, values: bool, docker_host: str | None) -> None:
 
     Each finding names what is wrong, where (the line of the configuration, or the service), and
     what to do. Errors come last; the exit code is that of the worst one. Without `--values` it
-    looks for a field by its name, if Vault grants that. It then reads the values only if it sees a
-    service's spec that seems to have a credential, to compare the two.
+    looks for a field by its name, if Vault grants that. It then reads a value only to try it at its
+    `precheck`, or to compare it with a service's spec that seems to have a credential.
 
     Findings with one cause are printed as one, and many passed checks are only counted. Verbose
     and JSON output list every finding.

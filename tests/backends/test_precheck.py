@@ -63,3 +63,24 @@ def test_typos_block_no_account_of_mariadb(require, tmp_path_factory):
             failure = try_with_controls(precheck, {"password": "a-typo"}, in_use, try_value)
             assert (failure.is_refusal, failure.may_lock) == (True, False)
             assert try_with_controls(precheck, in_use, None, try_value) is None
+
+
+def test_check_locks_no_account_of_mariadb(lab, require, tmp_path_factory):
+    require(MariaDb.program)
+    with closing(MariaDb(tmp_path_factory.mktemp("db") / "data")) as server:
+        server.execute(
+            "CREATE USER shop IDENTIFIED BY 'other'", "SET GLOBAL max_password_errors = 2"
+        )
+        lab.rotate("key")
+        lab.secret("key", {}, precheck=f"mysql://shop@{HOST}:{server.port}")
+        for _ in range(3):
+            assert "was not tried" in " ".join(lab.cli("check", "--values").split())
+        precheck = Precheck(engine=Engine.MYSQL, host=HOST, port=server.port)
+        assert try_value(precheck, {"username": "shop", "password": "other"}) is None
+
+
+def test_check_finds_a_user_of_redis_without_a_password(lab, cache):
+    set_user(cache, "shop", "on", "nopass")
+    lab.rotate("key", user="shop")
+    lab.secret("key", {}, precheck={"url": f"redis://{HOST}:{cache.port}", "user_field": "user"})
+    assert "accepts a wrong password too" in " ".join(lab.cli("check", code=3).split())

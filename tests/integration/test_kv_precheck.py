@@ -43,9 +43,9 @@ def test_check_refuses_a_precheck_that_tests_nothing_and_follows_no_redirect(lab
     prechecks = [{"url": api.url + path, "headers": HEADERS} for path in ("/open", "/moved")]
     lab.secret("key", {}, precheck=prechecks)
     said = " ".join(lab.cli("check", code=3).split())
-    assert "/open accepts a wrong value" in said
+    assert "/open accepts a wrong password too" in said
     assert "status 302" in said
-    assert sorted(api.paths) == ["/moved", "/open"]
+    assert sorted(api.paths) == ["/moved", "/open", "/open"]
 
 
 def test_no_value_goes_to_a_server_whose_certificate_is_not_trusted(tmp_path):
@@ -71,19 +71,74 @@ def test_no_value_goes_to_a_server_whose_certificate_is_not_trusted(tmp_path):
     assert "certificate" in failure.message
 
 
-def test_check_refuses_a_postgresql_that_asks_for_no_password(lab, postgres):
-    lab.rotate("key")
-    lab.secret("key", {}, precheck=f"postgresql://{postgres.host}:{postgres.port}/postgres")
+@pytest.fixture
+def role(lab, postgres):
+    """Return the name of a role whose password is in the path `key`."""
+    name, password = lab.name("shop"), lab.rotate("key")
+    create = SQL("create role {} login password {}")
+    postgres.execute(create.format(Identifier(name), Literal(password)))
+    yield name
+    postgres.execute(SQL("drop role {}").format(Identifier(name)))
+
+
+def _check(lab, code=None):
+    return " ".join(lab.cli("check", code=code).split())
+
+
+def _refused_logins(postgres, user):
+    return (postgres.folder / "log").read_text().count(f'authentication failed for user "{user}"')
+
+
+def test_check_refuses_a_postgresql_that_asks_for_no_password(lab, postgres, role):
+    lab.secret("key", {}, precheck=f"postgresql://{role}@{postgres.host}:{postgres.port}/postgres")
     ((path,),) = postgres.rows("show hba_file")
     rules = Path(path).read_text()
     try:
         Path(path).write_text(f"host postgres all {postgres.host}/32 trust\n{rules}")
         postgres.execute("select pg_reload_conf()")
-        eventually(lambda: "accepts a wrong value" in " ".join(lab.cli("check", code=None).split()))
+        eventually(lambda: "accepts a wrong password too" in _check(lab))
     finally:
         Path(path).write_text(rules)
         postgres.execute("select pg_reload_conf()")
-    eventually(lambda: "refuses a wrong value" in lab.cli("check", code=None))
+    eventually(lambda: "refuses a wrong value" in _check(lab))
+
+
+def test_check_finds_a_misspelt_user_or_database(lab, postgres, role):
+    server = f"{postgres.host}:{postgres.port}"
+    urls = [f"postgresql://shpo@{server}/postgres", f"postgresql://{role}@{server}/shpo"]
+    lab.secret("key", {}, precheck=urls)
+    said = _check(lab, code=3)
+    assert 'authentication failed for user "shpo"' in said
+    assert 'database "shpo" does not exist' in said
+
+
+def test_check_tries_the_value_in_use_and_adds_no_second_refusal(lab, postgres, role):
+    url = f"postgresql://{role}@{postgres.host}:{postgres.port}"
+    lab.secret("key", {}, precheck=[f"{url}/postgres", f"{url}/template1"])
+    lab.sync()
+    lab.rotate("key")
+    assert "accepts version 1" in _check(lab, code=0)
+
+    postgres.execute(SQL("alter role {} password 'other'").format(Identifier(role)))
+    before = _refused_logins(postgres, role)
+    assert "does not pass" in _check(lab)
+    assert _refused_logins(postgres, role) == before + 1
+
+    lab.cli("sync", code=3)
+    before = _refused_logins(postgres, role)
+    assert "could lock the account" in _check(lab)
+    assert _refused_logins(postgres, role) == before
+
+
+def test_check_tries_one_path_of_a_tree(lab, api):
+    api.keys.update(lab.rotate(f"keys/{name}") for name in ("a", "b"))
+    precheck = {"url": f"{api.url}/me", "headers": HEADERS}
+    tree = {"kv": {"mount": lab.mount, "prefix": "keys"}, "name": lab.name("{path}")}
+    lab.settings(trees=[{**tree, "field": "password", "mirror": "always", "precheck": precheck}])
+    lab.sync()
+    api.paths.clear()
+    assert "refuses a wrong value" in _check(lab, code=0)
+    assert api.paths == ["/me", "/me"]
 
 
 def test_a_server_that_hangs_holds_only_its_write_until_that_is_approved(lab, api):

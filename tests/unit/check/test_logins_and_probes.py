@@ -15,6 +15,8 @@ def test_a_database_that_takes_no_connection_is_an_error():
         host, port = server.getsockname()
         precheck = Precheck(engine=Engine.POSTGRESQL, host=host, port=port)
         desired = desired_of(secrets=[replace(leased(), prechecks=(precheck,))])
-        assert [(f.code, f.unreachable) for f in check_prechecks(desired)] == [(Exit.HELD, host)]
+        assert [(f.code, f.unreachable) for f in check_prechecks(desired, None, None, 0)] == [
+            (Exit.HELD, host)
+        ]
         server.listen()
-        assert [finding.code for finding in check_prechecks(desired)] == [Exit.DONE]
+        assert [finding.code for finding in check_prechecks(desired, None, None, 0)] == [Exit.DONE]
