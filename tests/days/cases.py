@@ -98,6 +98,9 @@ CASES = {
     "a correction follows its typos without an outage": (
         "start-first,check-10-5-3,unhealthy,pair,typos"
     ),
+    "a service that works is not sent back to a version that has just failed": (
+        "2-tasks,rollback,check-30-10-10,unhealthy,pool,revoked,second-key,stop,after-10s"
+    ),
 }
 
 WITH_EXCEPTIONS = {

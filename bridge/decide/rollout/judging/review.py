@@ -5,7 +5,8 @@ sets it aside, and `api` is rolled back to `db_v1`. The new tasks on `db_v1` the
 
 - One stays up. So `db_v2` was wrong, and the verdict is *final*.
 - One fails first. The database may just be down, so the verdict is withdrawn. The mark is then
-  *undecided*, and ``recovery`` tries both versions in turn.
+  *undecided*, and ``recovery`` tries both versions in turn. The same holds if Swarm undoes the
+  rollback for that failure.
 
 A task from before the failure proves nothing, since it may live on its open connections.
 """
@@ -34,6 +35,7 @@ def review_verdicts(rollout: Assessment) -> Iterator[Conclusion]:
     for binding in rollout.bindings.values():
         for version in binding.target.versions:
             if version == binding.current:
+                yield from _withdraw_verdict_if_swarm_undid_rollback(rollout, binding, version)
                 break
             mark = version.quarantine_for(service.id)
             if mark is None or not _can_verdict_still_change(mark, version, rollout):
@@ -46,6 +48,26 @@ def review_verdicts(rollout: Assessment) -> Iterator[Conclusion]:
                 or _is_good_but_quarantined_for_service_fault(version, mark)
             ):
                 yield from _finalise_or_withdraw_verdict(rollout, binding, version, mark)
+
+
+def _withdraw_verdict_if_swarm_undid_rollback(
+    rollout: Assessment, binding: Binding, version: SecretVersion
+) -> Iterator[Conclusion]:
+    """Withdraw the verdict on a version to which Swarm has returned from the rollback target.
+
+    The target's value may be revoked. So the service is not sent there again while it works.
+    """
+    service_id, former = rollout.service.id, binding.wanted
+    mark = version.quarantine_for(service_id)
+    if not (binding.is_rollback and former and mark and mark.by == QuarantineCause.FAILURE):
+        return
+    failure = former.quarantines.get(service_id)
+    if failure is None or parse_seconds(failure.at) < parse_seconds(mark.at):
+        return
+    if mark.tries and _can_verdict_still_change(mark, version, rollout):
+        why = f"{mark.why}. The service fails on {former.docker_name} too"
+        yield records.quarantine(rollout, version, QuarantineCause.SERVICE, why, undecided=True)
+        yield Reverted(binding.name)
 
 
 def _can_verdict_still_change(
