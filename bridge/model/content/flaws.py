@@ -109,7 +109,7 @@ def flaws_of(
 
 def _damage_sign_in(value: object) -> DamageSign | None:
     text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
-    if not text:
+    if not text or value is None:  # `vault kv patch` may store the null that removes a field
         return DamageSign.EMPTY
     if text.isspace():
         return DamageSign.BLANK

@@ -113,7 +113,8 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
 
     - ``raw``: the text of one field, or its base64-decoded bytes.
     - ``json``: all fields on one line, keys sorted, without spaces.
-    - ``dotenv``: a line for each field.
+    - ``dotenv``: a line for each field that is not null. Without the right `patch`, `vault kv
+      patch` stores the null that removes a field. ``json`` keeps it, since there it may be meant.
     - ``template``: the output of the jinja2 template.
 
     ``trailing_newline`` is applied last, for every format.
@@ -132,7 +133,8 @@ def render(fields: Mapping[str, Any], content: Content) -> Concealed:
             text = json.dumps(fields, ensure_ascii=False, sort_keys=True, separators=(",", ":"))
             data = _encode_utf8(text)
         case Format.DOTENV:
-            data = _encode_utf8(dotenv({name: string_field_value(fields, name) for name in fields}))
+            names = (name for name, value in fields.items() if value is not None)
+            data = _encode_utf8(dotenv({name: string_field_value(fields, name) for name in names}))
         case Format.TEMPLATE:
             data = _encode_utf8(render_template(content.template or "", fields))
         case Format.PKCS12:

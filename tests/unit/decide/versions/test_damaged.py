@@ -30,6 +30,7 @@ def shown(bench):
         ({}, "\r\n", "'db' is only white space"),
         (JSON, {"nested": BINARY}, "U+FFFD"),
         (TEMPLATE, "", "has become empty"),
+        (JSON, None, "has become empty"),
         (DECODED, "Cg==\n", "the content is only white space"),
     ],
 )

@@ -63,6 +63,16 @@ def test_invalid_content_is_refused_without_quoting_it(fields: dict[str, Any], r
     assert CANARY not in str(caught.value)
 
 
+def test_dotenv_has_no_line_for_the_null_of_a_removed_field():
+    """Without the right `patch`, `vault kv patch -remove-data=OLD` stores a null."""
+    content = Content(format=Format.DOTENV)
+    data = render({"KEY": "k", "OLD": None}, content).reveal()
+    assert data == render({"KEY": "k"}, content).reveal()
+    with pytest.raises(ContentRefused) as caught:
+        render({"OLD": None}, content)
+    assert caught.value.reason == Reason.CONTENT_EMPTY
+
+
 def test_content_of_the_maximum_size_is_accepted() -> None:
     """The engine accepts 511,999 bytes."""
     assert len(render({"password": "x" * MAX_BYTES}, RAW).reveal()) == MAX_BYTES
