@@ -15,6 +15,9 @@ _TIMEOUT = 30 * _NANO
 _RETRIES = 3
 _STOP_GRACE_PERIOD = 10 * _NANO
 
+# The engine takes a task out of its networks, and lets the other nodes learn that before SIGTERM.
+_DELAY_BEFORE_STOP = 2 * _NANO
+
 TIMINGS = ("Interval", "Timeout", "Retries")
 
 
@@ -45,7 +48,8 @@ def seconds_until_any_health_check_fails(container: Mapping[str, Any]) -> float:
         return 0.0
     one_probe = (check.get("Interval") or _INTERVAL) + (check.get("Timeout") or _TIMEOUT)
     all_probes = (check.get("Retries") or _RETRIES) * one_probe
-    return float(all_probes + (container.get("StopGracePeriod") or _STOP_GRACE_PERIOD)) / _NANO
+    stop = _DELAY_BEFORE_STOP + (container.get("StopGracePeriod") or _STOP_GRACE_PERIOD)
+    return float(all_probes + stop) / _NANO
 
 
 def has_health_test(container: Mapping[str, Any]) -> bool:

@@ -42,7 +42,7 @@ def test_a_version_is_good_after_the_longer_of_bake_and_monitor(bake, monitor):
     assert 29 <= seconds_up_when_good(shop) <= 32
 
 
-@pytest.mark.parametrize(("check", "seconds"), [(None, 190), ({"Test": ["NONE"]}, 30)])
+@pytest.mark.parametrize(("check", "seconds"), [(None, 192), ({"Test": ["NONE"]}, 30)])
 def test_the_image_is_assumed_to_have_a_health_check_unless_the_spec_disables_it(check, seconds):
     shop = shop_with(bake=30, monitor=5)
     if check:

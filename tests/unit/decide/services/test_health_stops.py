@@ -49,7 +49,7 @@ def test_stops_after_the_bake_withdraw_success(server):
 
 @pytest.mark.parametrize(
     ("settings", "seconds"),
-    [({}, 190), ({"timeout": 60.0}, 190), ({"bake": 60.0}, 190), ({"bake": 20.0}, 20)],
+    [({}, 192), ({"timeout": 60.0}, 192), ({"bake": 60.0}, 192), ({"bake": 20.0}, 20)],
 )
 def test_the_proof_outlasts_the_health_check_unless_the_bake_is_shortened(settings, seconds):
     scene = OneService(**CHECK_IN_SPEC, **settings)
@@ -65,7 +65,7 @@ def test_a_longer_bake_shows_its_cause_and_its_end():
     _, condition = scene.status()
     assert condition.reason == Reason.BAKING
     assert "health check" in condition.message
-    assert timestamp(task.state_at + 190) in condition.message
+    assert timestamp(task.state_at + 192) in condition.message
 
 
 def test_a_rollback_gets_no_longer_bake():
