@@ -120,7 +120,7 @@ def _looks_healthy_after_a_seal(record):
 def _updates_take_minutes(record):
     row = record.row
     is_slow = row.check == "slow-start" or row.update == "monitor-180s"
-    follows_a_restart = (row.event, row.begins) == ("force", "before")
+    follows_a_restart = row.event in ("force", "bad-release") and row.begins == "before"
     return is_slow and len(record.updates) + follows_a_restart > 1
 
 
@@ -136,6 +136,10 @@ def _deploys_keep_a_service_down(record):
         return False
     replaces_tasks = row.event in ("deploy", "force", "release", "slow-pull")
     return row.event == "deploys" or (replaces_tasks and (row.begins, row.count) == ("during", 1))
+
+
+def _a_restart_repeats_a_pull(record):
+    return record.row.event == "slow-pull" and len(record.writes) > 1
 
 
 ACCEPTED = (
@@ -241,6 +245,12 @@ ACCEPTED = (
         " begins a real outage. The promise of an alarm demands the alert then.",
         _deploys_keep_a_service_down,
         {"quiet": 600},
+    ),
+    Accepted(
+        "An operator restarts a task that pulls its image, and another node pulls it again. The"
+        " service is down for twice as long, and Swarm does not show why the first task was late.",
+        _a_restart_repeats_a_pull,
+        {"quiet": 240},
     ),
 )
 
