@@ -182,9 +182,9 @@ def _hold_until_spec_has_run(rollout: ServiceRollout) -> Iterator[Hold]:
 
     Say that `api` works on `db_v1`, and the typo `db_v2` has cost it one task. If the typo `db_v3`
     replaced that, Swarm could stop a further task, and would roll back to `db_v2`. So `db_v3` waits
-    until a task has run `db_v2` for the bake, or until `api` has its tasks on `db_v1` again.
+    until a task has run `db_v2` for the bake, or until all tasks of `api` are up on `db_v1` again.
     """
-    until = _risk_to_working_tasks_ends_at(rollout)
+    until = max(_risk_to_working_tasks_ends_at(rollout), _wait_after_rollback_ends_at(rollout))
     if rollout.context.now < until:
         yield from _hold_until_open_rollout_has_finished(rollout, until)
 
@@ -224,6 +224,34 @@ def _risk_to_working_tasks_ends_at(rollout: ServiceRollout) -> float:
         return 0.0
     # A task that fails or is late may have a revoked value, and then only a new one helps.
     return task_start_deadline(rollout, max(starts))
+
+
+def _wait_after_rollback_ends_at(rollout: ServiceRollout) -> float:
+    """Return until when an untested value waits for the tasks that a rollback brings back.
+
+    Swarm may begin the next update with the last task that works. The wait ends early if a task
+    crashes or is late, since the former value may be revoked, and the new one its cure.
+    """
+    service, changes = rollout.service, rollout.status.changes
+    untested = (b for b in rollout.ready if b.candidate and not b.is_known_to_be_right(b.candidate))
+    if changes:
+        is_rolled_back = rollout.status.only_rolls_back and _replaces_open_version(rollout)
+    else:  # Swarm's own rollback may be complete before a task is up
+        is_rolled_back = service.update in ROLLED_BACK and any(
+            version.is_quarantined_for(service.id) for version in rollout.all_versions
+        )
+    if not (is_rolled_back and rollout.health.running and any(untested)):
+        return 0.0
+    began_at = max((change.began_at for change in changes), default=service.update_started)
+    if rollout.health.has_crashed(having=service.secret_ids, after=began_at):
+        return 0.0
+    seen_up = rollout.observed.watch.up_since  # a node's clock may be ahead
+    starts = (min(t.state_at, seen_up[t.id]) for t in rollout.health.running if t.id in seen_up)
+    last_up_at = max(starts, default=0.0)
+    if rollout.status.lacks_tasks:
+        return task_start_deadline(rollout, max(began_at, last_up_at + service.delay))
+    # Without a health check, a task runs before it works. Give it the time that Swarm would.
+    return last_up_at + min(max(service.delay, service.monitor), MAX_WAIT_FOR_FIRST_TASK)
 
 
 def _seconds_to_count_as_working(rollout: Assessment) -> float:
@@ -385,7 +413,8 @@ def _hold_until_open_rollout_has_finished(rollout: ServiceRollout, until: float)
 
     Its update restarts the tasks and spoils the proof anyway, so the other changes join it.
     """
-    versions = ", ".join(change.version.docker_name for change in rollout.status.changes)
+    moving = [change.version for change in rollout.status.changes] or rollout.versions
+    versions = ", ".join(version.docker_name for version in moving)
     message = f"the rollout of {versions} to {rollout.service.name} is not finished"
     urgent = [binding for binding in rollout.ready if is_exempt_from(Gate.BAKE, binding)]
     if not urgent:

@@ -1,12 +1,14 @@
 """A KV value that no precheck has tried, in whole cycles with the default bake."""
 
+from dataclasses import replace
+
 import pytest
 
 from bridge.model.configuration.desired import Desired, FileFields, Rollout
 from bridge.sources.kv.source import KvPath
 from tests.model.harness.bench import Bench
 from tests.support.builders import wanted
-from tests.support.fakes.application import Application
+from tests.support.fakes.application import Application, WithoutLogin
 from tests.support.fakes.store import secrets_of
 
 NANO = 10**9
@@ -84,17 +86,65 @@ def test_a_typo_that_shows_within_the_bake_reaches_one_service():
     shop.run_until(lambda: all(shop.values(name) == {"right"} for name in "abc"))
 
 
-def test_quick_typos_leave_a_working_task():
+def working_tasks(shop):
+    return sum(map(shop.swarm.works, shop.swarm.live_tasks()))
+
+
+@pytest.mark.parametrize("seconds", [(0, 4, 8), (0, 2, 14)])
+def test_quick_typos_leave_a_working_task(seconds):
     shop = Shop()
     readme = {"Order": "start-first", "FailureAction": "rollback", "Delay": 10 * NANO}
     shop.add("api", logs_in_after=8, replicas=2, **readme)
     shop.start()
-    writes = {0: "typo", 4: "typo2", 8: "typo3"}
+    shop.swarm.seed_races("1")
+    writes = dict(zip(seconds, ("typo", "typo2", "typo3"), strict=True))
     for second in range(70):
         if second in writes:
             shop.vault.write("db", writes[second])
         shop.seconds_pass(1)
-        assert any(map(shop.swarm.works, shop.swarm.live_tasks())), second
+        assert working_tasks(shop), second
+
+    shop.vault.write("db", "right")
+    shop.run_until(lambda: shop.values("api") == {"right"})
+
+
+def test_a_typo_waits_for_the_tasks_of_a_rollback_that_swarm_has_already_completed():
+    shop = Shop()
+    readme = {"Order": "start-first", "FailureAction": "rollback", "Delay": 10 * NANO}
+    shop.add("api", logs_in_after=4, replicas=2, **readme)
+    shop.swarm.edit(shop.ids["api"], lambda spec: spec["RollbackConfig"].update(Monitor=NANO))
+    shop.start()
+    shop.vault.write("db", "typo")
+    shop.run_until(lambda: shop.updates)
+    shop.vault.write("db", "typo2")
+    shop.run_until(lambda: shop.look().versions_of("default", "db")[1].failed_service_ids)
+    was_up = False
+    for _ in range(30):
+        if len(shop.updates) == 1:
+            was_up = working_tasks(shop) == 2
+            shop.seconds_pass(1)
+    assert (was_up, len(shop.updates)) == (True, 2)
+
+
+@pytest.mark.parametrize(
+    ("without_login", "seconds"), [(WithoutLogin.CRASHES, 10), (WithoutLogin.UNHEALTHY, 70)]
+)
+def test_a_correction_waits_only_briefly_for_a_rollback_to_a_revoked_value(without_login, seconds):
+    """The old task lives on its connections, and the health check would take 20 minutes."""
+    shop = Shop()
+    shop.add("api", replicas=2, check=CHECK | {"Retries": 170})
+    shop.start()
+    shop.refused.add("former")
+    shop.vault.write("db", "typo")
+    shop.run_until(lambda: len(shop.updates) == 1)
+    shop.run_until(lambda: shop.look().versions_of("default", "db")[0].quarantined)
+    application = shop.swarm.applications["api"]
+    shop.swarm.applications["api"] = replace(application, without_login=without_login)
+    shop.run_until(lambda: len(shop.updates) == 2)
+    shop.vault.write("db", "right")
+    shop.seconds_pass(seconds)
+    assert "right" in shop.values("api")
+    shop.run_until(lambda: working_tasks(shop) == 2)
 
 
 def web_and_worker(order, **rules):

@@ -389,11 +389,18 @@ def test_a_working_service_is_rolled_back_before_it_gets_the_next_version():
 
 
 @pytest.mark.parametrize(
-    ("state", "expected"), [("starting", []), ("running", [["db_v3"]]), ("failed", [["db_v3"]])]
+    ("state", "seconds", "expected"),
+    [
+        ("starting", 5, []),
+        ("running", 4, []),
+        ("running", 5, [["db_v3"]]),
+        ("failed", 0, [["db_v3"]]),
+    ],
 )
-def test_the_next_version_waits_until_the_rollback_has_a_result(state, expected):
+def test_the_next_version_waits_until_the_rollback_has_a_result(state, seconds, expected):
     db = versions("db", {**GOOD, **rolled(back=True)}, quarantine(QuarantineCause.FAILURE), {})
-    assert sent_beside_a_working_task(db, "db_v1", state, update=UpdateState.UPDATING) == expected
+    updates = sent_beside_a_working_task(db, "db_v1", state, seconds, update=UpdateState.UPDATING)
+    assert updates == expected
 
 
 # --- a service that is down -----------------------------------------------------------------------
