@@ -119,10 +119,15 @@ def wait(
     tested: it has passed a `precheck`, or is a renewed certificate that fits its key. Before you
     revoke a value, pass the number that your write printed as `--version`.
 
-    Exit 0: all tasks have the version. 5: it failed. 3: it is held, superseded, untested, no
-    rotation or not finished in time, nothing mirrors the path, or a former database user still has
-    access. 4: Vault or a bridge is unavailable, the status cannot be read, or the token has
-    expired.
+    Exit 0: all tasks have the version.
+
+    Exit 3: the version is held, untested or not rolled out in time, or a later write has replaced
+    it. Or the write has replaced no value, nothing mirrors the path, or a former database user
+    still has access.
+
+    Exit 4: Vault or a bridge is unavailable, the status cannot be read, or the token has expired.
+
+    Exit 5: a service failed on the version.
     """
     if (fields or assume_tested) and until != "unused":
         option = "--field" if fields else "--assume-tested"
