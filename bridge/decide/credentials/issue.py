@@ -103,10 +103,6 @@ def action_to_issue_credential(
         **_labels_counting_past_failures(generations, reason, context),
         **label_of_inherited_users(target.all_versions),
     }
-    has_format_worked = any(
-        version.counts_as_working and version.shape == secret.content.shape
-        for version in target.all_versions
-    )
     requester_labels, requests_after_label = _labels_for_fulfilled_requests(
         target, newest, role, context, rotate=rotate
     )
@@ -123,7 +119,7 @@ def action_to_issue_credential(
         role=role,
         rotate=rotate,
         precheck=secret.login_precheck,
-        has_format_worked=has_format_worked,
+        has_format_worked=_has_format_worked(target),
         untried=bool(generations)
         and not any(
             is_usable_and_not_expiring_soon(generation, context) for generation in generations
@@ -131,6 +127,11 @@ def action_to_issue_credential(
         issuer=issuer,
         request=" ".join(requester_labels.values()),
     )
+
+
+def _has_format_worked(target: SecretTarget) -> bool:
+    shape = target.secret.content.shape
+    return any(v.counts_as_working and v.shape == shape for v in target.all_versions)
 
 
 def _labels_for_fulfilled_requests(
