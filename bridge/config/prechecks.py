@@ -216,17 +216,24 @@ def prechecks_of(
     return tuple(_precheck_of(login, folder, field, is_issued=is_issued) for login in logins or ())
 
 
+def _tls_of(login: Login) -> Tls:
+    scheme = urlsplit(login.url).scheme
+    if login.sslmode:
+        return Tls(login.sslmode)
+    if scheme in _SQL and (in_url := _sslmode_in(login.url)):
+        return in_url
+    return Tls.VERIFY_FULL if login.ca_file or scheme == "rediss" else Tls.PREFER
+
+
 def _precheck_of(login: Login, folder: Path, field: str | None, *, is_issued: bool) -> Precheck:
     parts = urlsplit(login.url)
     engine, port = _SCHEMES[parts.scheme]
-    verifies = login.ca_file or parts.scheme == "rediss"
-    sslmode = login.sslmode or (_sslmode_in(login.url) if parts.scheme in _SQL else None)
     every = login.interval if is_issued else login.every
     server = Precheck(
         engine=engine,
         host=parts.hostname or "",
         port=parts.port or port,
-        tls=Tls(sslmode or (Tls.VERIFY_FULL if verifies else Tls.PREFER)),
+        tls=_tls_of(login),
         ca_file=resolve_path_in_folder(folder, login.ca_file),
         every=math.inf if every == NEVER else float(every),
     )
