@@ -12,14 +12,14 @@ from tests.support.page_server import serving
 
 PICTURE = Path(__file__).parent / "pictures/status-page.png"
 
-_WIDTH = 1200
+_WIDTH = 1240
 _MARGIN = 16
 _OPEN_ROW = "details:has(> #s-shop_db_password)"
 
 
 def take(file: Path) -> None:
     """Write a PNG of the page, from its top to the open row of a secret that is rolling."""
-    viewport = {"width": _WIDTH, "height": 1200}
+    viewport = {"width": _WIDTH, "height": 1400}
     with (
         serving() as server,
         chromium() as browser,
