@@ -107,7 +107,7 @@ class Revoking(Bench):
         self.revoked, self.texts = {}, {}
         self.ids, self.legacy = {}, {}
         self._numbers = itertools.count(1)
-        self._judged = None
+        self._judged, self._seen = None, {}
 
     def _run(self, *args, **options):
         with self.providers.answering():
@@ -391,7 +391,8 @@ class Revoking(Bench):
         freed = set()
         for row in status_json(self.plan.conditions)["secrets"]:
             versions = self.former.swarm.versions_of("default", row["name"])
-            by_name = {version.name.short: version for version in versions}
+            by_name = self._seen.setdefault(row["name"], {})  # a pruned version may still be named
+            by_name |= {version.name.short: version for version in versions}
             listed = [(n, f) for n, fields in row["unused_fields"].items() for f in fields]
             listed += [(n, f) for n in row["unused_names"] for f in by_name[n].fields.dates]
             named = listed if row["tested"] and write is None else []
@@ -415,7 +416,8 @@ class Revoking(Bench):
         by_status = values(self.freed_by_status(number))
         lines = " ".join(revocation_lines([c for c in self.plan.conditions if c.source == APP]))
         assert by_wait <= values(self.freed_by_status()), (whole["text"], lines)
-        assert not by_wait or "You can revoke" in lines
+        is_dead = by_wait <= self.revoked.keys() and " refuses " in lines
+        assert not by_wait or "You can revoke" in lines or is_dead
         if "Do not revoke the former value." in whole["text"]:
             assert not by_status, (whole["text"], lines)
         for created, field in self.freed_by_status(number):
