@@ -42,6 +42,7 @@ from bridge.apply.removal import SecretRemover
 from bridge.apply.returned_values import ReturnedValues
 from bridge.apply.shared_values import SharedValueLabeller
 from bridge.apply.version_reader import version_reader
+from bridge.decide.context import Context
 from bridge.errors import (
     AnswerLost,
     BridgeError,
@@ -59,7 +60,6 @@ from bridge.errors import (
     VaultRefused,
     VaultUnreachable,
 )
-from bridge.model.configuration.desired import Desired
 from bridge.model.content.flaws import describe_flaws
 from bridge.model.content.payload import render_files
 from bridge.model.content.public_keys import write_keys
@@ -79,7 +79,6 @@ from bridge.model.cycle.actions import (
 )
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan
-from bridge.model.cycle.world import World
 from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import StoredFile, read_extra_files
 from bridge.model.stored.leased import split_content_and_lease
@@ -111,7 +110,7 @@ from bridge.servers.label_writes import (
     write_labels,
     write_state_config_labels,
 )
-from bridge.servers.rechecks import PeriodicLoginChecks
+from bridge.servers.precheck_runner import PrecheckRunner
 from bridge.servers.swarm.calls import spec_name
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
@@ -166,7 +165,7 @@ class Applier:
         on_outcome: Callable[[Outcome], object] = lambda _: None,
         clock: Callable[[], float] = boot_clock,
         writes: BackgroundWrites | None = None,
-        rechecks: PeriodicLoginChecks | None = None,
+        prechecks: PrecheckRunner | None = None,
         digests: ValueDigests | None = None,
     ) -> None:
         self._writes = writes or BackgroundWrites(vault)
@@ -184,7 +183,9 @@ class Applier:
         self._remover = SecretRemover(
             self._swarm, instance=instance, read_swarm=read_swarm, clock=clock
         )
-        self._prechecker = Prechecker(clock)
+        prechecks = prechecks or PrecheckRunner(clock)
+        self._prechecker = Prechecker(prechecks)
+        self._context: Context | None = None
         self._new_values: NewValues | None = None
         self.key_labeller = KeyLabeller(vault, self._swarm, clock)
         self.shared_values = SharedValueLabeller(vault, self._swarm, self._digests, clock)
@@ -199,12 +200,13 @@ class Applier:
             grace_period=grace_period,
             writes=self._writes,
             values=self.values,
-            rechecks=rechecks,
+            logins=prechecks.issued,
         )
 
-    def set_view(self, desired: Desired, world: World) -> None:
+    def set_view(self, context: Context) -> None:
         """Store the inputs of the next plan, in which a new version finds other secrets' values."""
-        self._new_values = NewValues(desired, world, self._digests)
+        self._context = context
+        self._new_values = NewValues(context.desired, context.world, self._digests)
 
     def update_label_copies(self, view: SwarmView, stopping: Callable[[], bool]) -> None:
         """Update the copies of versions' labels; call this before applying a plan for ``view``.
@@ -368,11 +370,13 @@ class Applier:
             message = describe_flaws(broken)
             return self._outcome_for_refused_content(action, Reason.TEMPLATE_FAILED, message)
         contained: Contained = {}
-        if others := self._new_values:
+        prechecked: dict[str, str] | Outcome = {}
+        if (others := self._new_values) and (context := self._context):
             contained = others.contained_in(action, self._read_version)
             if outcome := others.outcome_if_held(action, contained, self._read_version):
                 return outcome
-        prechecked = self._prechecker.labels_or_outcome(action, version, self._read_version)
+            prechecker = self._prechecker
+            prechecked = prechecker.labels_or_outcome(action, fields, context, self._read_version)
         if isinstance(prechecked, Outcome):
             return prechecked
         labels = {**action.labels, **lease_labels, **damage.labels, **prechecked}

@@ -64,7 +64,7 @@ from bridge.model.versions.labels import (
 )
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity, InvalidatedBy, Source
 from bridge.servers.database_login import log_in
-from bridge.servers.rechecks import PeriodicLoginChecks
+from bridge.servers.issued_logins import IssuedLogins
 from bridge.servers.swarm.writable import WritableSwarm
 from bridge.servers.vault import Vault
 from bridge.servers.vault.background import BackgroundWrites
@@ -147,9 +147,9 @@ class LeaseManager:
         grace_period: Callable[[], AbstractContextManager[None]] = nullcontext,
         writes: BackgroundWrites | None = None,
         values: IssuedCredentialValues | None = None,
-        rechecks: PeriodicLoginChecks | None = None,
+        logins: IssuedLogins,
     ) -> None:
-        self._rechecks = rechecks or PeriodicLoginChecks()
+        self._logins = logins
         self._values = values or IssuedCredentialValues()
         self._writes = writes or BackgroundWrites(vault)
         self._swarm = swarm
@@ -301,11 +301,13 @@ class LeaseManager:
                 QuarantineCause.FAILURE, credential.created, refusal
             ).write()
         elif action.precheck:
-            accepted_by = None if refusal is None else action.precheck
-            self._rechecks.remember_login(action.secret, identity, credential.fields, accepted_by)
+            is_accepted = refusal is not None
+            self._logins.remember(
+                action.secret, identity, credential.fields, action.precheck, is_accepted=is_accepted
+            )
             is_misread = any(fields_that_break_a_url(credential.fields, action.content))
-            if accepted_by and action.has_format_worked and not is_misread:
-                labels[PRECHECKED] = json.dumps(sorted(accepted_by.fields))
+            if is_accepted and action.has_format_worked and not is_misread:
+                labels[PRECHECKED] = json.dumps(sorted(action.precheck.fields))
         if action.aliased and action.source.is_issued_once:
             # Keep the value first: the answer to the creation may be lost.
             self._values.keep(action.docker_name, data)

@@ -31,7 +31,7 @@ lazy from bridge.decide.commands.pending_work import (
     still_valid_former_generations,
 )
 lazy from bridge.decide.commands.requested_version import ExpectedVersion
-lazy from bridge.decide.status.outcome.answer import current_outcome
+lazy from bridge.decide.status.answer import current_outcome
 lazy from bridge.model.configuration.desired import Desired
 lazy from bridge.model.configuration.settings import DockerSettings
 lazy from bridge.model.cycle.plan import Plan

@@ -27,7 +27,7 @@ lazy from bridge.publish import SinkDispatcher, notifications, web
 lazy from bridge.publish.vault_status import VaultStatusSink
 lazy from bridge.report.status.table import print_status
 lazy from bridge.report.terminal.live_lines import unfinished_work_message
-lazy from bridge.servers.rechecks import PeriodicLoginChecks
+lazy from bridge.servers.precheck_runner import PrecheckRunner
 lazy from bridge.servers.vault import Vault
 lazy from bridge.sources.kv.digests import ValueDigests
 
@@ -60,7 +60,7 @@ def run(options: Options) -> None:
     sinks = web.HttpSink(heartbeat, log), notifications.NotificationSink(log), status
     publishing = SinkDispatcher((*sinks, screen) if screen else sinks, log)
     sighup, pending_evidence = _SighupHandler(), PendingEvidence()
-    last_swarm_read, rechecks = LastSwarmRead(), PeriodicLoginChecks()  # these outlive a reload
+    last_swarm_read, prechecks = LastSwarmRead(), PrecheckRunner()  # these outlive a reload
     digests = ValueDigests()
     while True:
         publishing.configure(configuration)
@@ -73,7 +73,7 @@ def run(options: Options) -> None:
                     publish=publishing.publish,
                     pending_evidence=pending_evidence,
                     last_swarm_read=last_swarm_read,
-                    rechecks=rechecks,
+                    prechecks=prechecks,
                     digests=digests,
                 )
             ) as loop,

@@ -239,6 +239,7 @@ class SecretHistory:
         commands: Operators' requests: the time, and the record's ``asked_by``.
         arrivals: For each service, when it had converged and on which version, in time order.
         moves: Changes to services without the bridge: the time and the message.
+        refusals: When each former KV value was first seen refused, its rotation, and the message.
         in_use: The versions that services have at the end, as far as the records show that.
         unused: Since when no service has any version; None if one has, or if that is not known.
         forgotten: Since when the bridge keeps no version, by an operator's `forget`; else None.
@@ -251,6 +252,7 @@ class SecretHistory:
     commands: tuple[tuple[float, Mapping[str, object]], ...] = ()
     arrivals: Mapping[str, tuple[tuple[float, int], ...]]
     moves: tuple[tuple[float, str], ...] = ()
+    refusals: tuple[tuple[float, str, str], ...] = ()
     in_use: frozenset[int] = frozenset()
     unused: float | None = None
     forgotten: float | None = None
@@ -368,6 +370,7 @@ def _is_well_formed_record_of_a_secret(record: Record) -> bool:
 
 
 def _secret_history_from_records(secret: str, records: Sequence[Record]) -> SecretHistory:
+    refusals, records = _refusals_and_other_records(records)
     rotations: dict[str, RecordedRotation] = {}
     commands: dict[str, tuple[float, Mapping[str, object]]] = {}
     arrivals: list[tuple[float, str, int]] = []
@@ -414,8 +417,21 @@ def _secret_history_from_records(secret: str, records: Sequence[Record]) -> Secr
         commands=tuple(commands.values()),
         arrivals=group_by_key((service, (at, number)) for at, service, number in arrivals),
         moves=tuple(moves),
+        refusals=refusals,
         in_use=versions_in_use_after(records),
     )
+
+
+def _refusals_and_other_records(
+    records: Sequence[Record],
+) -> tuple[tuple[tuple[float, str, str], ...], list[Record]]:
+    """A refusal says nothing of when the value ended, so it is no part of an overlap."""
+    refusals = tuple(
+        (record_time(record) or 0.0, str(record.get("rotation")), str(record.get("message")))
+        for record in records
+        if record.get("refused")
+    )
+    return refusals, [record for record in records if not record.get("refused")]
 
 
 def _mark_successor_as_tested_or_not(

@@ -13,7 +13,7 @@ from bridge.decide.credentials.orphaned_users import (
     may_revocation_keep_user,
     why_user_survives_revocation,
 )
-from bridge.decide.status.outcome.answer import current_outcome
+from bridge.decide.status.answer import current_outcome
 from bridge.decide.status.subjects import ActionSubject, subjects_of
 from bridge.model.cycle.actions import (
     Action,
@@ -37,7 +37,7 @@ from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
 from bridge.model.text.times import parse_seconds, timestamp
 from bridge.model.versions.documents import KvDocument, Life
-from bridge.model.versions.labels import REQUESTED
+from bridge.model.versions.labels import REQUESTED, TRIED
 from bridge.report.log.actions import event_of
 
 RecordBody = dict[str, Any]
@@ -468,12 +468,19 @@ def credential_validity_fields(
         if version and _database_user_may_outlive_lease(version, world):
             return {"unconfirmed": True}
     if isinstance(action, Annotate) and action.reason == Reason.CREDENTIAL_ENDED:
-        version = world.swarm.version_by_id.get(action.secret_id)
-        if version and (
-            _database_user_may_outlive_lease(version, world)
-            or _may_be_valid_although_labelled_invalid(version, world)
-        ):
-            return {"unconfirmed": True}
+        return _fields_of_ended_credential(action, world)
+    return {}
+
+
+def _fields_of_ended_credential(action: Annotate, world: World) -> dict[str, object]:
+    if TRIED in action.put:
+        return {"refused": True}  # a former KV value, by its precheck
+    version = world.swarm.version_by_id.get(action.secret_id)
+    if version and (
+        _database_user_may_outlive_lease(version, world)
+        or _may_be_valid_although_labelled_invalid(version, world)
+    ):
+        return {"unconfirmed": True}
     return {}
 
 

@@ -176,7 +176,8 @@ def _markdown_lines(report: AuditReport) -> Iterator[str]:
     yield (
         "That a value was changed where it is used: an application may go on with what it has read."
         " That a `good` KV value works, unless it is also `tested`: tasks can stay up on a typo."
-        " That a former KV value was revoked: its `overlap` ends when the last service left it."
+        " That a former KV value was revoked, unless it was seen refused: its `overlap` ends when"
+        " the last service left it."
         " Who read a value in Vault: Vault's own audit log has that. Names of operators are those"
         " of their accounts on the machine where they ran the command, or names they declared."
         " Renewals of leases are in the log, and not here."
@@ -424,6 +425,12 @@ def _secret_section(
     yield from _operator_command_lines(history, report.wanted.since)
     moves = (f"{timestamp(at)} {markdown(message)}" for at, message in history.moves if at >= since)
     yield from _titled_list_lines("Changes without the bridge:", moves)
+    refusals = (
+        f"{timestamp(at)} {markdown_code(name)}: {markdown(message)}"
+        for at, name, message in history.refusals
+        if at >= since
+    )
+    yield from _titled_list_lines("Former values, and when they were first seen refused:", refusals)
     failures = (
         *_failure_lines(history, shown),
         *_failed_revocation_lines(history, report.wanted.since),

@@ -58,7 +58,7 @@ from bridge.runtime.logs import add_instance_and_bridge_to_logs, logger
 from bridge.runtime.processes import this_account, this_host
 from bridge.runtime.wakeup import Wakeup
 from bridge.servers.label_writes import update_state_config_if_exists
-from bridge.servers.rechecks import PeriodicLoginChecks
+from bridge.servers.precheck_runner import PrecheckRunner
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.kv.digests import ValueDigests
@@ -101,7 +101,7 @@ class Loop:
         publish: Called with the report of each cycle of ``run``; must neither block nor raise.
         pending_evidence: Evidence for auditors that the previous loop could not write yet.
         last_swarm_read: The previous loop's latest read of the swarm.
-        rechecks: Repeats the test logins of ``precheck``; taken over from the previous loop.
+        prechecks: Makes the tries of ``precheck``; taken over from the previous loop.
         digests: Those of the values that earlier loops have read.
 
     Attributes:
@@ -120,7 +120,7 @@ class Loop:
         publish: Callable[[CycleReport], object] | None = None,
         pending_evidence: PendingEvidence | None = None,
         last_swarm_read: LastSwarmRead | None = None,
-        rechecks: PeriodicLoginChecks | None = None,
+        prechecks: PrecheckRunner | None = None,
         digests: ValueDigests | None = None,
     ) -> None:
         add_instance_and_bridge_to_logs(configuration.desired.instance, this_host())
@@ -129,7 +129,7 @@ class Loop:
         self._settings = configuration.settings
         self._clock = clock or Clock()
         self._wiring = Wiring(
-            configuration, clock=self._clock, ttl=ttl, vault=vault, swarm=swarm, rechecks=rechecks
+            configuration, clock=self._clock, ttl=ttl, vault=vault, swarm=swarm, prechecks=prechecks
         )
         self._cancellation = self._wiring.cancellation
         self._reconciler = Reconciler(
@@ -269,7 +269,7 @@ class Loop:
 
     def run(self) -> None:
         """Run cycles until ``stop`` is called, backing off after errors."""
-        self._wiring.rechecks.keeps_running = True
+        self._wiring.prechecks.keeps_running = True
         with (
             self.listening(),
             self._reconciler.watching(self._wakeup.wake),

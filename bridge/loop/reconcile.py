@@ -8,6 +8,7 @@ from functools import partial
 from bridge.apply.actions import Applier
 from bridge.apply.field_labels import convert_to_fields
 from bridge.apply.order import MIRROR_SECONDS
+from bridge.apply.watched_values import ValueWatcher
 from bridge.config import Configuration
 from bridge.decide.context import Context
 from bridge.decide.credentials.outage import ids_retired_by
@@ -133,6 +134,7 @@ class Reconciler:
         self._writes = BackgroundWrites(
             wiring.vault, wiring.cycle_cancellation, wiring.lease.is_ours
         )
+        self._values = ValueWatcher(wiring.vault, wiring.prechecks)
         self._applier = Applier(
             wiring.vault,
             CacheInvalidatingSwarm(wiring.swarm, self.observer.swarm.cache),
@@ -143,7 +145,7 @@ class Reconciler:
             on_outcome=self._record_outcome,
             clock=clock.boot,
             writes=self._writes,
-            rechecks=wiring.rechecks,
+            prechecks=wiring.prechecks,
             digests=digests,
         )
 
@@ -207,6 +209,7 @@ class Reconciler:
             self._planning.clear_cache()
             self._auditor.reset_to_swarm_head()
             self._writes.drop_results()
+            self._values.forget_results()
         return leads
 
     def plan(self, pause: Callable[[float], object]) -> tuple[World, Plan]:
@@ -343,12 +346,15 @@ class Reconciler:
         cycle = self._with_reviewed_changes_only(cycle)
         self._schedule_reads_and_save_view(cycle, leads=True)
 
+        # A rollback waits until its target was tried.
+        world, prechecks = cycle.world, self._wiring.prechecks
+        context = Context(cycle.resolved.desired, world, self.memory, self._clock())
+        plan = self._values.with_tries(cycle.plan, context)
+
         # Publish the problems and begin the evidence. Without evidence, a plan may be held.
-        world = cycle.world
         checkable = generations_to_precheck(cycle.resolved.desired, world.swarm)
-        plan = with_reasons_for_skipped_precheck(
-            cycle.plan, self._wiring.rechecks.unchecked(checkable)
-        )
+        unchecked = prechecks.issued.unchecked(checkable, repeats=prechecks.keeps_running)
+        plan = with_reasons_for_skipped_precheck(plan, unchecked)
         self._store_problems_for_commands(plan, world)
         plan = self._auditor.begin_cycle(world, plan)
         self._state_log.log_changes(plan)
@@ -362,7 +368,7 @@ class Reconciler:
             self._applier.update_label_copies(world.swarm, self._must_not_act)
             self._applier.key_labeller.fill_in(cycle.resolved.desired, world, self._must_not_act)
             self._applier.shared_values.update(cycle.resolved.desired, world, self._must_not_act)
-            self._applier.set_view(cycle.resolved.desired, world)
+            self._applier.set_view(context)
             outcomes = self._applier.apply(due, self._must_not_act)
             self.observer.invalidate_cache_after_actions(outcomes)
             self._copy_new_labels_at_once(outcomes)

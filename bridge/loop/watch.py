@@ -83,7 +83,7 @@ class Observer:
         self._fields = FieldReader(self._vault, self._desired, digests, clock)
         self._former_roles: tuple[Source, ...] = ()
         self._verifier = Verifier()
-        self._rechecks = wiring.rechecks
+        self._prechecks = wiring.prechecks
         self._lookups = LeaseLookups(self._vault, self._desired.instance)
         self._max_rps = settings.vault.max_rps
         self._lookups_due = 0.0
@@ -96,7 +96,7 @@ class Observer:
         Args:
             wake: Wakes the loop.
         """
-        self._rechecks.wake = wake
+        self._prechecks.runner.wake = wake
         with self._watcher.watching(wake), self._verifier.watching(wake):
             yield
 
@@ -186,7 +186,7 @@ class Observer:
             self._lookups_due = min(self._lookups_due, urgent_lookup_at)
             self._watcher.retry_within(urgent_lookup_at - self._clock())
         self._view = view = replace(view, generations=self._lookups.views, triggered=triggered)
-        refused = self._rechecks.refusals(self._desired.secrets, swarm.versions)
+        refused = self._prechecks.issued.refusals(swarm.versions)
         return World(view, swarm, self._verifier.results(), refused_logins=refused), resolved
 
     def observe_once_all_paths_are_read(

@@ -8,7 +8,7 @@ from bridge.leader.lease import LeaderLease, Leadership
 from bridge.model.cycle.leadership import LEADER_LEASE_TTL
 from bridge.runtime.cancellation import Cancellation
 from bridge.runtime.clock import Clock
-from bridge.servers.rechecks import PeriodicLoginChecks
+from bridge.servers.precheck_runner import PrecheckRunner
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 
@@ -27,7 +27,7 @@ class Wiring:
         ttl: Duration of the leader's lease, in seconds.
         vault: An existing session, which outlives this object.
         swarm: A connection to use instead of new ones.
-        rechecks: Repeats the test logins of ``precheck``, and outlives this object.
+        prechecks: Makes the tries of ``precheck``, and outlives this object.
 
     Attributes:
         cancellation: Cancels all waits for a server.
@@ -43,9 +43,9 @@ class Wiring:
         ttl: float = LEADER_LEASE_TTL,
         vault: Vault | None = None,
         swarm: Swarm | None = None,
-        rechecks: PeriodicLoginChecks | None = None,
+        prechecks: PrecheckRunner | None = None,
     ) -> None:
-        self.rechecks = rechecks or PeriodicLoginChecks()
+        self.prechecks = prechecks or PrecheckRunner(clock.boot)
         settings, desired = configuration.settings, configuration.desired
         self.cancellation = Cancellation()
         self.cycle_cancellation = self.cancellation.with_condition(

@@ -42,6 +42,12 @@ def is_url(precheck: Precheck, fields: Values) -> bool:
     return precheck.engine != Engine.HTTP and bool(_URL_START.match(text))
 
 
+def can_lock_account(precheck: Precheck) -> bool:
+    """Return whether the server, or a directory behind it, may count a user's failed logins."""
+    is_basic = any(template.lower().startswith("basic ") for _, template in precheck.headers)
+    return precheck.engine != Engine.HTTP or is_basic
+
+
 def login_of(precheck: Precheck, fields: Values) -> Login:
     """Return the login with which a task's client would present these fields.
 

@@ -4,14 +4,15 @@ Nothing waits for a verification, and one that is no longer needed is abandoned.
 the attempts that are due, each in its own thread. A finished attempt wakes the loop.
 """
 
-import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from bridge.decide.versions.controls import verification_after
 from bridge.model.configuration.probe import VERIFICATION_PENDING, Verification, VerificationResult
 from bridge.runtime.clock import boot_clock
 from bridge.servers.probe_attempt import ProbeAttempt
+from bridge.servers.runner import Runner, Try
 
 MAX_PARALLEL_ATTEMPTS = 8
 """Most attempts at the same time."""
@@ -31,8 +32,7 @@ class _VerificationProgress:
 
     due: float = 0.0
     failures: int = 0
-    attempt: ProbeAttempt | None = None
-    deadline: float = 0.0
+    attempt: tuple[ProbeAttempt, Try[str]] | None = None
     result: VerificationResult = VERIFICATION_PENDING
 
 
@@ -44,15 +44,13 @@ class Verifier:
     """
 
     def __init__(self, clock: Callable[[], float] = boot_clock) -> None:
-        self._clock = clock
-        self._wake: Callable[[], object] = lambda: None
+        self._runner = Runner(clock)
         self._progress: dict[Verification, _VerificationProgress] = {}
-        self._lock = threading.RLock()
 
     @contextmanager
     def watching(self, wake: Callable[[], object]) -> Iterator[None]:
         """Call ``wake`` at each result until the block exits; then abandon running attempts."""
-        self._wake = wake
+        self._runner.wake = wake
         try:
             yield
         finally:
@@ -60,10 +58,16 @@ class Verifier:
 
     def results(self) -> Mapping[Verification, VerificationResult]:
         """Return the known results of the requested verifications."""
-        with self._lock:
-            return {
-                verification: progress.result for verification, progress in self._progress.items()
-            }
+        for verification, progress in self._progress.items():
+            if progress.attempt and not progress.attempt[1].is_running:
+                (probe, attempt), progress.attempt = progress.attempt, None
+                failure = attempt.result()
+                probe.abort()  # it may only have timed out
+                progress.failures = progress.failures + 1 if failure else 0
+                progress.result = verification_after(
+                    progress.result, failure, progress.failures, verification.probe
+                )
+        return {verification: each.result for verification, each in self._progress.items()}
 
     def set_requested(self, wanted: Iterable[Verification]) -> None:
         """Begin the attempts that are due, and abandon those that are not requested any more.
@@ -72,64 +76,21 @@ class Verifier:
         attempt that has waited longest begins first, so services that never pass do not delay
         others.
         """
-        requested = dict.fromkeys(wanted)
-        with self._lock:
-            for abandoned in [tracked for tracked in self._progress if tracked not in requested]:
-                attempt = self._progress.pop(abandoned).attempt
-                if attempt:
-                    attempt.abort()
-            for verification in requested:
-                self._progress.setdefault(verification, _VerificationProgress())
-            for verification, progress in sorted(
-                self._progress.items(), key=lambda pair: pair[1].due
-            ):
-                self._time_out_or_start_attempt(verification, progress)
+        self.results()
+        requested = {each: self._progress.pop(each, _VerificationProgress()) for each in {*wanted}}
+        for abandoned in self._progress.values():
+            if abandoned.attempt:
+                abandoned.attempt[0].abort()
+        self._progress = requested
+        now = self._runner.clock()
+        for verification, progress in sorted(requested.items(), key=_turn):
+            is_due = not (progress.attempt or progress.result.passed) and now >= progress.due
+            if is_due and self._runner.running_at("") < MAX_PARALLEL_ATTEMPTS:
+                probe = ProbeAttempt(verification.probe, verification.service)
+                seconds = verification.probe.timeout + TIMEOUT_MARGIN_SECONDS
+                progress.attempt = probe, self._runner.start("", probe.run, seconds, str)
+                progress.due = now + verification.probe.interval
 
-    def _time_out_or_start_attempt(
-        self, verification: Verification, progress: _VerificationProgress
-    ) -> None:
-        now = self._clock()
-        if progress.attempt and now >= progress.deadline:
-            progress.attempt.abort()
-            self._finish_attempt(verification, progress.attempt, "it timed out")
-        running = sum(other.attempt is not None for other in self._progress.values())
-        if (
-            progress.attempt
-            or progress.result.passed
-            or now < progress.due
-            or running >= MAX_PARALLEL_ATTEMPTS
-        ):
-            return
-        probe = verification.probe
-        progress.attempt = attempt = ProbeAttempt(probe, verification.service)
-        progress.due, progress.deadline = (
-            now + probe.interval,
-            now + probe.timeout + TIMEOUT_MARGIN_SECONDS,
-        )
-        name, arguments = f"verify {verification.service}", (verification, attempt)
-        threading.Thread(target=self._run_attempt, args=arguments, name=name, daemon=True).start()
 
-    def _run_attempt(self, verification: Verification, attempt: ProbeAttempt) -> None:
-        try:
-            failure = attempt.run()
-        except Exception as error:  # noqa: BLE001 - any error leaves the service unverified
-            failure = f"the try failed ({type(error).__name__})"
-        self._finish_attempt(verification, attempt, failure)
-
-    def _finish_attempt(
-        self, verification: Verification, attempt: ProbeAttempt, failure: str
-    ) -> None:
-        with self._lock:
-            progress = self._progress.get(verification)
-            if progress is None or progress.attempt is not attempt:
-                return  # the attempt was abandoned
-            progress.attempt = None
-            retries = verification.probe.retries
-            progress.failures = progress.failures + 1 if failure else 0
-            if not failure:
-                progress.result = VerificationResult(True)
-            elif progress.failures >= retries:
-                progress.result = VerificationResult(False, f"{failure}, {retries} times in a row")
-            elif progress.result.passed is None:
-                progress.result = VerificationResult(None, failure)
-        self._wake()
+def _turn(pair: tuple[Verification, _VerificationProgress]) -> tuple[float, str]:
+    return pair[1].due, pair[0].service

@@ -2,15 +2,17 @@
 
 from collections.abc import Iterator, Sequence
 
-from bridge.decide.status.outcome.answer import former_values_of, guesses_behind
+from bridge.decide.status.answer import former_values_of, guesses_behind
 from bridge.model.cycle.conditions import Condition
 from bridge.model.swarm.view import group_by_key
 from bridge.model.text.names import abbreviated_list
+from bridge.model.text.times import timestamp
 from bridge.model.versions.former_value import Answer, Doubt, FormerValue
 from bridge.model.versions.source import HAND_MADE_VERSION
+from bridge.model.versions.tried import TryResult
 from bridge.model.versions.version_name import VersionName
 from bridge.report.vault_status.explanation import UNTESTED
-from bridge.report.vault_status.field_changes import doubt_text, unread_versions_text
+from bridge.report.vault_status.field_changes import doubt_text, proof_text, unread_versions_text
 
 STILL_NEEDED = (Doubt.IN_USE, Doubt.SHARED)
 
@@ -19,6 +21,8 @@ def revocation_advice(value: FormerValue, values: str) -> str:
     """Return the sentence on whether to revoke an unused value, which ``values`` names."""
     if value.doubt and value.answer == Answer.KEEP:
         return f"Do not revoke {values} yet: {doubt_text(value.doubt, value.changes)}."
+    if value.proof and value.proof.result == TryResult.DEAD:
+        return f"{value.proof.message} refuses {values} since {timestamp(value.proof.at)}."
     lost = f" But {unread_versions_text(value.changes.lost)}." if value.changes.lost else ""
     if value.answer == Answer.TEST_FIRST:
         return f"{UNTESTED}: test it before you revoke {values}.{lost}"
@@ -36,6 +40,7 @@ def revocation_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     for advice, alike in by_advice.items():
         names = abbreviated_list(_names(alike), rest=" (`status --json` lists all as `former`)")
         yield f"Unused: {names}. {advice}"
+    yield from _lines_on_values_that_may_work(unused)
     yield from _warnings_of_only_copies([value for _, value in unused])
     for condition in {condition.name: condition for condition, _ in unused}.values():
         for guess in guesses_behind(condition):
@@ -51,6 +56,15 @@ def _lines_on_needed_values(former: Sequence[tuple[Condition, FormerValue]]) -> 
     shared = {c.name: value.changes for c, value in former if value.doubt == Doubt.SHARED}
     for name, changes in shared.items():
         yield f"{name}: {doubt_text(Doubt.SHARED, changes)}. Do not revoke it."
+
+
+def _lines_on_values_that_may_work(
+    unused: Sequence[tuple[Condition, FormerValue]],
+) -> Iterator[str]:
+    alive = [(c, v) for c, v in unused if v.proof and v.proof.result != TryResult.DEAD]
+    for text, alike in group_by_key((proof_text(v), (c, v)) for c, v in alive).items():
+        names = abbreviated_list(list(dict.fromkeys(_full_name(c, v.version) for c, v in alike)))
+        yield f"The value of {names} {text}."
 
 
 def _warnings_of_only_copies(unused: Sequence[FormerValue]) -> Iterator[str]:

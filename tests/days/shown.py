@@ -1,6 +1,5 @@
 """A bridge with the settings that `init` writes, and the outputs that its users see."""
 
-from concurrent.futures import Future
 from unittest.mock import patch
 
 from bridge.decide.cycle import decide
@@ -31,6 +30,7 @@ from bridge.sources.kv.source import KvPath
 from tests.days.stack import HALVES, secrets_by_service, text_of
 from tests.model.harness.bench import Bench
 from tests.model.harness.process import SETTINGS
+from tests.model.harness.providers import answered_by
 from tests.model.harness.status import Status
 from tests.support.commands import at_rest
 from tests.support.rollout_rules import serial_rollout
@@ -92,9 +92,7 @@ class Sidecar(Bench):
             return super().process(name)
 
     def cycle(self):
-        with patch.multiple(
-            "bridge.apply.prechecks", start_in_thread=_at_once, try_value=self._try
-        ):
+        with answered_by(self._try):
             return super().cycle()
 
     def _try(self, precheck, fields):
@@ -198,12 +196,6 @@ class Sidecar(Bench):
         created = self.vault.documents[path]["versions"][str(number)]["created_time"]
         version = Version(number, created)
         return WaitGoal(f"kv/{path}", version, version, until_unused=True)
-
-
-def _at_once(call):
-    result = Future()
-    result.set_result(call())
-    return result
 
 
 def _entry(row, name, services):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bridge.decide.status.outcome.answer import current_outcome
+from bridge.decide.status.answer import current_outcome
 from bridge.model.reasons import Reason, State
 from tests.model.models.leased_model import LeasedModel, at_rest
 

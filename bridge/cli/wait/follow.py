@@ -8,6 +8,7 @@ from math import inf
 from bridge import encode
 from bridge.errors import Exit, VaultUnreachable
 from bridge.model.cycle.joined_outcome import changes_of_write, doubt_about, is_tested
+from bridge.model.reasons import Reason
 from bridge.model.text.times import duration_text, parse_seconds, rounded_duration_text, timestamp
 from bridge.model.versions.outcome import FieldChanges, FreedValue, VersionOutcome
 from bridge.report.vault_status.explanation import ASK_OPERATORS, KEEP_FORMER_VALUE, UNTESTED
@@ -35,8 +36,9 @@ _FINAL_AFTER = {
 """Seconds that a result must last: a hold may be a cycle old, and a bridge may be restarting."""
 
 _TELL_OPERATORS = "tell the swarm's operators, who find the next steps in `vault-bridge status`"
-_WAYS_TO_TEST = (
-    "test the new value yourself, and wait again with `--assume-tested`",
+_TEST_IT_YOURSELF = "test the new value yourself, and wait again with `--assume-tested`"
+_WAYS_TO_TEST: tuple[str, ...] = (
+    _TEST_IT_YOURSELF,
     f"for the next rotation, {ASK_OPERATORS} give the secret a `precheck`",
 )
 _UNDER_WAY = (WaitResult.ROLLING, WaitResult.UNCONFIRMED)
@@ -175,12 +177,18 @@ def with_untested_values_held(goal: WaitGoal, verdicts: Verdicts) -> Verdicts:
             continue
         # A field that was not compared may still have its former value.
         former = "version" if changes.not_compared else f"value of {join_with_and(untested)}"
+        why, steps = "", _WAYS_TO_TEST
+        status = verdict.status
+        if status and status.reason == Reason.PRECHECK_FAILED:
+            why, steps = f" {status.message}.", (_TEST_IT_YOURSELF, *status.steps)
+        elif status and status.unchecked:
+            steps = (_TEST_IT_YOURSELF, "wait again once the server of `precheck` answers")
         held[key] = replace(
             verdict,
             result=WaitResult.HELD,
-            message=f"No task has the former {former}. {UNTESTED}.",
-            to_do="; ".join(_WAYS_TO_TEST),
-            steps=_WAYS_TO_TEST,
+            message=f"No task has the former {former}. {UNTESTED}.{why}",
+            to_do="; ".join(steps),
+            steps=steps,
         )
     return {**verdicts, **held}
 

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from bridge.decide.credentials.usable import credential_kept_for_confirmation
-from bridge.decide.status.outcome.answer import current_outcome
+from bridge.decide.status.answer import current_outcome
 from bridge.decide.status.refusals import refused_write_blocking_next_version
 from bridge.decide.versions.prune import why_still_needed
 from bridge.model.advice.spelling import RequestChannel

@@ -6,6 +6,7 @@ The steps are data. Each output, such as `status` or the status page, words them
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from bridge.decide.status.answer import former_values_that_still_work
 from bridge.model.advice.step import Command, Setting, Step, Steps, Wait, Write
 from bridge.model.advice.table import (
     CORRECT_PATH,
@@ -15,7 +16,7 @@ from bridge.model.advice.table import (
 )
 from bridge.model.cycle.conditions import Condition, UnrevokedCredential
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
-from bridge.model.reasons import Owner, Reason
+from bridge.model.reasons import Owner, Reason, State
 from bridge.model.stored.leased import UnconfirmedUser
 from bridge.model.text.statements import Dialect
 
@@ -26,7 +27,7 @@ _STEPS_FOR_UNCHECKED = {
     WhyCredentialIsUnchecked.NO_PASSWORD: Step(
         "request a credential that is checked, which restarts the services", Command("rotate")
     ),
-    WhyCredentialIsUnchecked.INCONCLUSIVE: Step("let the bridge reach the database of `precheck`"),
+    WhyCredentialIsUnchecked.INCONCLUSIVE: Step("let the bridge reach the server of `precheck`"),
 }
 
 
@@ -57,7 +58,8 @@ def advice_steps_for(
         locking = _helpful_advice_for_cause(condition, Reason.REVOCATION_FAILED, "")
         steps = join_advice_steps((locking, steps))
     if not steps:
-        return ()
+        is_idle = condition.state == State.SYNCED and cause == condition.root_reason
+        return _advice_for_former_values(condition) if is_idle else ()
     if cause == Reason.SERVICE_UNHEALTHY:
         gates = (*condition.held_by, *gates)  # advise on the service, then on its held update
     if condition.pause is not None:
@@ -78,6 +80,16 @@ def join_advice_steps(parts: Iterable[Steps]) -> Steps:
     for first, *rest in filter(None, dict.fromkeys(parts)):
         steps += [replace(first, then=True), *rest]
     return tuple(steps)
+
+
+def _advice_for_former_values(condition: Condition) -> Steps:
+    names = dict.fromkeys(str(each.version) for each in former_values_that_still_work(condition))
+    if not names:
+        return ()
+    revoke = Step(
+        f"revoke the former value ({', '.join(names)}), which still works", by=Owner.WRITER
+    )
+    return revoke, Step("see that it is refused", Command("retry"), then=True)
 
 
 def advice_for_unchecked_credential(condition: Condition) -> Steps:

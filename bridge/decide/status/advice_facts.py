@@ -24,6 +24,7 @@ from bridge.decide.versions.late_writes import rollback_requested_after_write
 from bridge.decide.versions.notices import why_resync_is_impossible
 from bridge.decide.versions.rollback_targets import default_rollback_target
 from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.try_results import results_in_use
 from bridge.model.advice.step import (
     ALIAS,
     BASE64URL,
@@ -133,7 +134,7 @@ def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[Request
     name, versions = target.secret.name, target.versions
     pending = swarm.operator_requests.get(name)
     is_withdrawn = bool(versions and target.deletion_of(versions[0]))
-    if is_withdrawn or not (retry_moves_a_service(versions, swarm) or failed_precheck(name, swarm)):
+    if is_withdrawn or not _has_something_to_retry(target, swarm):
         yield RequestCommand.RETRY
     # The command goes by the labels, which may lag behind Vault's answers.
     former = default_rollback_target(versions, pending, facts_of=target.facts_of)
@@ -152,6 +153,12 @@ def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[Request
         yield RequestCommand.ROTATE
     if why_resync_is_impossible(target.secret):
         yield RequestCommand.RESYNC
+
+
+def _has_something_to_retry(target: SecretTarget, swarm: SwarmView) -> bool:
+    if retry_moves_a_service(target.versions, swarm) or failed_precheck(target.secret.name, swarm):
+        return True
+    return any(tried.fails for tried in results_in_use(target.versions, swarm))
 
 
 def _newest_version_in_use(

@@ -19,6 +19,7 @@ from bridge.decide.status.advice_facts import (
 from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.hand_made import hand_made_uses
 from bridge.decide.status.status_row import ServiceOfSecret, StatusRow
+from bridge.decide.status.unchecked import why_value_is_unchecked
 from bridge.decide.versions.content_age import oldest_running_content_date, oldest_running_version
 from bridge.decide.versions.target import SecretTarget
 from bridge.model.cycle.actions import MintGeneration
@@ -89,6 +90,7 @@ def build_condition(
         leases=row.leases
         if target
         else lease_conditions_of_removed_entry(row.leases, row.deadlines),
+        unchecked=why_value_is_unchecked(stored, swarm),
         has_lost_credential=row.has_service_with_lost_credential(),
         deadline=expiry_if_replacement_is_held(row, context),
         unrevoked=tuple(unrevoked_credentials(row.holds, swarm)),

@@ -252,6 +252,7 @@ _RANK_BY_WARNING = {
     Reason.LEASE_UNSTABLE: Rank.LEASE_UNSTABLE,
     Reason.CONTENT_CHANGED: Rank.CONTENT_CHANGED,
     Reason.CONTENT_DAMAGED: Rank.CONTENT_DAMAGED,
+    Reason.PRECHECK_FAILED: Rank.UNTESTED,
 }
 """The notices that a status shows. Others are only for the log, or belong to one service."""
 
@@ -280,6 +281,8 @@ def non_rollout_findings(
     for hold in reversed(decision.holds):  # the newest generation first
         if hold.reason == Reason.REVOCATION_FAILED:
             yield hold.as_finding(Rank.UNREVOKED, State.HELD)
+        elif hold.reason == Reason.CREDENTIAL_ENDED and not hold.service:
+            yield hold.as_finding(Rank.VALUE_REFUSED, State.DEGRADED)
         elif hold.reason == Reason.OVERDUE:
             yield hold.as_finding(Rank.CERTIFICATE_EXPIRED)
         elif hold.reason == Reason.WISH_REFUSED:

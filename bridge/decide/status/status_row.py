@@ -114,7 +114,8 @@ class StatusRow:
 
         The result stays True while the service is being updated to the replacement.
         """
-        if has_lost_credential(self.deadlines):
+        is_refused = bool(self.services and self.lasting_hold(Reason.CREDENTIAL_ENDED))
+        if is_refused or has_lost_credential(self.deadlines):
             return True
         for service in self.services:
             if service.dead_credential is None:

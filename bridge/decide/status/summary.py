@@ -44,6 +44,7 @@ from bridge.decide.versions.overdue import (
     rotation_deadline_of,
 )
 from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.try_results import hold_for_refused_value, warning_of_untested_value
 from bridge.model.cycle.actions import Chain
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.findings import StatusFinding
@@ -67,6 +68,7 @@ def assemble_plan(
     """Combine all parts of a cycle's decision into its plan, with a condition for each secret."""
     wanted = decision.chains
     targets = versions.targets
+    decision = _reports_of_tries(targets, context) + decision
     ages = {
         target.secret.name: age
         for target in targets
@@ -136,6 +138,13 @@ def assemble_plan(
         ),
         rollouts=services.rollouts,
     )
+
+
+def _reports_of_tries(targets: Iterable[SecretTarget], context: Context) -> Decision:
+    tried = [target.all_versions for target in targets if target.secret.prechecks]
+    holds = (hold_for_refused_value(versions, context.swarm) for versions in tried)
+    warnings = (warning_of_untested_value(versions, context.swarm) for versions in tried)
+    return Decision(holds=tuple(filter(None, holds)), notices=tuple(filter(None, warnings)))
 
 
 def _status_rows(

@@ -4,15 +4,25 @@ Only the leader knows which passwords it has in memory to log in with. It theref
 unchecked secrets together with the leader's lease, where commands read them.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from bridge.decide.versions.try_results import results_in_use
 from bridge.model.configuration.desired import Desired
 from bridge.model.cycle.leadership import LeaderLeaseHolder
 from bridge.model.cycle.plan import Plan
 from bridge.model.cycle.unchecked import WhyCredentialIsUnchecked
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.tried import TryResult
+
+
+def why_value_is_unchecked(
+    versions: Sequence[SecretVersion], swarm: SwarmView
+) -> WhyCredentialIsUnchecked | None:
+    """Return the cause if the latest try of a KV value in use has had no answer."""
+    is_silent = any(each.result == TryResult.NO_ANSWER for each in results_in_use(versions, swarm))
+    return WhyCredentialIsUnchecked.INCONCLUSIVE if is_silent else None
 
 
 def generations_to_precheck(desired: Desired, swarm: SwarmView) -> Iterator[SecretVersion]:

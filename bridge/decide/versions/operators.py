@@ -248,7 +248,8 @@ def _advice_for_refused_request(target: SecretTarget, request: OperatorRequest) 
         case RequestCommand.ROLLBACK:
             steps = USUAL_STEPS[Reason.NO_WAY_BACK]
             version = requested_rollback_target(target.versions, request)
-            if version and version.id not in target.retired_ids:
+            is_refused = version is not None and target.facts_of(version).is_refused
+            if version and version.id not in target.retired_ids and not is_refused:
                 steps += (rollback_to_withheld_step(version.docker_name),)
             return steps
         case RequestCommand.RESYNC:
@@ -272,6 +273,8 @@ def _plan_rollback(
         return f"version {request.to} is not mirrored (any more)"
     if rollback_target.id in target.retired_ids:
         return f"{Reason.CREDENTIAL_ENDED}: the credential of v{request.to} is retired or invalid"
+    if target.facts_of(rollback_target).is_refused:
+        return f"{Reason.CREDENTIAL_ENDED}: its precheck refuses the value of v{request.to}"
     # The command goes by the labels, so the operator may not have known of a recent deletion.
     deletion = target.deletion_of(rollback_target)
     if deletion == Deletion.DESTROYED and request.deletion != Deletion.DESTROYED:

@@ -2,7 +2,8 @@
 
 Say that version 3 of `db` has a typo. The database refuses it, so it is not mirrored, and no alias,
 deploy or repair can hand it out. The stored verdict counts the tries, so that a restart of the
-bridge adds none. A secret's first version is not tried, since its database may not exist yet.
+bridge adds none. A secret's first version waits only if it would replace a file of a running
+service. Otherwise it is tried once it is mirrored, since its database may not exist yet.
 
 Another secret that contains the typo, such as a URL, waits with it: see ``apply/new_values.py``.
 """
@@ -11,8 +12,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bridge.decide.context import Context
-from bridge.decide.versions.approvals import is_damage_approved
+from bridge.decide.versions.approvals import failed_precheck, is_damage_approved
 from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.try_results import version_that_worked
 from bridge.model.advice.step import Command, Shell, Step, Write
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.probe import digest_of_prechecks
@@ -20,7 +22,6 @@ from bridge.model.cycle.actions import CreateSecret, DuePrechecks, NoteState
 from bridge.model.cycle.conditions import Hold
 from bridge.model.reasons import Reason
 from bridge.model.stored.refusals import ContentVerdict, RefusedValue
-from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.labels import REFUSED
 
 _STEPS_AFTER_REFUSAL = (
@@ -42,7 +43,9 @@ def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
     secret, create, versions = target.secret, target.create, target.all_versions
     if hold := _hold_for_contained_value(target, context):
         return replace(target, create=None, hold=hold)
-    if not (secret.prechecks and versions and isinstance(create, CreateSecret)):
+    if not (secret.prechecks and isinstance(create, CreateSecret)):
+        return target
+    if not (versions or _would_replace_a_file(secret, context)):
         return target
     if any((v.identity, v.shape) == (create.identity, secret.content.shape) for v in versions):
         return target  # it is only recreated
@@ -52,22 +55,35 @@ def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
     may_go_untested = _may_go_untested(target, own_failure, context)
     due = DuePrechecks(
         prechecks=secret.prechecks,
-        newest=versions[0],
-        worked=next(filter(_has_worked, versions), None),
+        newest=next(iter(versions), None),
+        worked=version_that_worked(versions),
         failure=failure,
         may_go_untested=may_go_untested,
         is_approved=may_go_untested and _is_approved(target, context),
     )
     with_tries = replace(target, create=replace(create, prechecks=due))
-    if own_failure is None:
+    if own_failure is None or due.may_go_untested:
         return with_tries
-    if due.may_go_untested:
-        return target if _may_lock(own_failure) else with_tries
     return _with_hold_for_failure(with_tries, own_failure, context.now)
 
 
-def _has_worked(version: SecretVersion) -> bool:
-    return version.counts_as_working and not version.is_quarantined_for_all
+def _would_replace_a_file(secret: DesiredSecret, context: Context) -> bool:
+    usual = {secret.name, *secret.names.values()}
+    for mapping in secret.services:
+        service = context.swarm.service_by_name.get(mapping.service)
+        tasks = context.swarm.tasks_by_service.get(service.id, ()) if service else ()
+        if service and any(task.running for task in tasks):
+            targets = {file.target for file in mapping.files} | usual
+            if any(reference.target in targets for reference in service.references):
+                return True
+    return False
+
+
+def _entries_with_same_verdict(secret: DesiredSecret, context: Context) -> list[str]:
+    """Return the entries of a path that share a precheck, so that one command serves them all."""
+    entries = context.desired.secrets_by_source.get(secret.source, ())
+    shared = (each.name for each in entries if not set(each.prechecks).isdisjoint(secret.prechecks))
+    return list(dict.fromkeys((secret.name, *shared)))
 
 
 def _may_lock(failure: ContentVerdict | None) -> bool:
@@ -116,10 +132,8 @@ def _under_present_settings(failure: ContentVerdict, secret: DesiredSecret) -> C
 
 
 def _is_approved(target: SecretTarget, context: Context) -> bool:
-    approval = context.swarm.approvals.get(target.secret.name)
-    return bool(
-        approval and approval.untested and target.current and approval.covers(target.current)
-    )
+    approvals = map(context.swarm.approvals.get, _entries_with_same_verdict(target.secret, context))
+    return any(a and a.untested and target.current and a.covers(target.current) for a in approvals)
 
 
 def _may_go_untested(
@@ -193,8 +207,14 @@ def plan_precheck_retry(target: SecretTarget, context: Context) -> Iterator[Note
         and failure.tries
         and not is_damage_approved(failure, name, target.versions, context.swarm)
     ):
+        others = _entries_with_same_verdict(target.secret, context)[1:]
+        failures = {name: failure} | {each: failed_precheck(each, context.swarm) for each in others}
         # The time only has to outrank that of the latest try, whichever bridge's clock gave it.
-        tries = replace(failure.tries, count=0, at=max(context.now, failure.tried_at + 1))
-        put = {f"{REFUSED}{name}": replace(failure, tries=tries).write()}
+        at = max(context.now, *(each.tried_at + 1 for each in failures.values() if each))
+        put = {
+            f"{REFUSED}{entry}": replace(each, tries=replace(each.tries, count=0, at=at)).write()
+            for entry, each in failures.items()
+            if each and each.tries
+        }
         why = f"an operator wants version {failure.identity.version} of {name} tried again"
         yield NoteState(name, put, {}, Reason.WISHED, why)

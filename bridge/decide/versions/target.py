@@ -32,6 +32,7 @@ from bridge.decide.versions.late_writes import (
     rollback_requested_after_write,
 )
 from bridge.decide.versions.rollback_targets import rollback_targets
+from bridge.decide.versions.try_results import is_refused_alone
 from bridge.decide.versions.withheld import (
     HandoutPurpose,
     VersionFacts,
@@ -206,7 +207,11 @@ class SecretTarget:
         unusable.
         """
         deletion = self.deletions.get(version.id, Deletion.NONE)
-        return VersionFacts(deletion=deletion, is_credential_invalid=version.id in self.retired_ids)
+        return VersionFacts(
+            deletion=deletion,
+            is_credential_invalid=version.id in self.retired_ids,
+            is_refused=bool(version.tried) and is_refused_alone(version, self.all_versions[0]),
+        )
 
     def why_withheld(self, version: SecretVersion) -> str | None:
         """Return why a version is withheld; None if it is not.

@@ -34,6 +34,7 @@ class WithholdingCause(Enum):
     DELETED = "is deleted in Vault"
     DECLARED_UNUSED = "was declared unused, so its value may be revoked"
     ENDED = "has a credential that is retired or no longer valid"
+    REFUSED = "is refused by its precheck"
     REMOVED = "was removed from the swarm"
     FAILED_ELSEWHERE = "failed on another service"
     QUARANTINED = "is set aside"
@@ -48,6 +49,7 @@ class VersionFacts:
             use the version's label instead.
         is_credential_invalid: Whether Vault, the database or the clock shows that its credential is
             invalid.
+        is_refused: Whether a precheck refuses it, and not the version that it would replace.
         service_id: The service that would get the version; None if there is no particular one.
         service_had_it: Whether that service has baked on the version, or had it before the rollout
             that is open now.
@@ -61,6 +63,7 @@ class VersionFacts:
 
     deletion: Deletion | None = None
     is_credential_invalid: bool = False
+    is_refused: bool = False
     service_id: str | None = None
     service_had_it: bool = False
     is_newer: bool = False
@@ -101,6 +104,9 @@ WITHHOLDING_EXCEPTIONS: Mapping[
     (WithholdingCause.DESTROYED, HandoutPurpose.RENDER): _all_services_have_version,
     # Each finished rotation declares its former version unused. The command warns of that.
     (WithholdingCause.DECLARED_UNUSED, HandoutPurpose.COMMAND): _has_no_good_version_in_between,
+    # A server's answer stops no deploy, and restarts no service that a deploy has given it.
+    (WithholdingCause.REFUSED, HandoutPurpose.RENDER): _always_true,
+    (WithholdingCause.REFUSED, HandoutPurpose.DEPLOY): _always_true,
     # No deploy can name it any more, and its removal has not retired the value.
     (WithholdingCause.REMOVED, HandoutPurpose.DEPLOY): _always_true,
     (WithholdingCause.FAILED_ELSEWHERE, HandoutPurpose.ROLLBACK): _is_known_to_work,
@@ -160,6 +166,8 @@ def _withholding_causes(
         yield WithholdingCause.DECLARED_UNUSED
     if facts.is_credential_invalid or (version.leased and version.leased.is_retiring_or_invalid):
         yield WithholdingCause.ENDED
+    if facts.is_refused:
+        yield WithholdingCause.REFUSED
     if version.is_gone and not facts.is_read_from_vault:
         yield WithholdingCause.REMOVED
     if not version.quarantined:

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from fnmatch import fnmatchcase
+from functools import lru_cache
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -132,6 +133,11 @@ class Precheck:
         """The fields that it tests."""
         return frozenset(filter(None, (self.user_field, self.password_field, *self.header_fields)))
 
+    @property
+    def key(self) -> str:
+        """The key of its stored results. With other settings, those no longer count."""
+        return digest_of_prechecks((self,))
+
     def __str__(self) -> str:
         """Return the server's URL. That of an API ends before its query, which may be private."""
         if self.engine == Engine.HTTP:
@@ -158,7 +164,13 @@ class PrecheckFailure:
     is_blind: bool = field(default=False, kw_only=True)
     may_lock: bool = field(default=False, kw_only=True)
 
+    @property
+    def says_no(self) -> bool:
+        """Whether the try has had an answer, so that a control can show who is at fault."""
+        return self.is_refusal or self.is_answer
 
+
+@lru_cache(maxsize=1024)
 def digest_of_prechecks(prechecks: tuple[Precheck, ...]) -> str:
     """Return a fingerprint that changes with the settings of a secret's prechecks.
 

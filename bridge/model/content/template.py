@@ -192,14 +192,6 @@ def parts_read_by_template(template: str) -> frozenset[str]:
     return frozenset(_parts_read_in(_jinja_environment().parse(template)))
 
 
-def fields_trimmed_by_template(template: str) -> set[str]:
-    """Return the fields that a valid template writes through `trim`, as in `{{ key | trim }}`."""
-    filters = _jinja_environment().parse(template).find_all(jinja2.nodes.Filter)
-    trimmed = (each.node for each in filters if each.name == "trim" and not each.args)
-    names = (_dotted_name(node) for node in trimmed if node)
-    return {name.removeprefix(f"{FIELDS_VARIABLE}.") for name in names if name}
-
-
 def _parts_read_in(node: jinja2.nodes.Node) -> Iterator[str]:
     if (part := _dotted_name(node)) is not None:
         yield part.removeprefix(f"{FIELDS_VARIABLE}.")

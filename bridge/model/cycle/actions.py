@@ -78,7 +78,7 @@ class DuePrechecks:
     """The prechecks that a KV version must pass before it is mirrored.
 
     Attributes:
-        newest: The newest mirrored version.
+        newest: The newest mirrored version, if any.
         worked: The newest version that has worked, if any.
         failure: The verdict of the latest try, or the refusal of an earlier write that was never
             mirrored; None if there is neither.
@@ -88,7 +88,7 @@ class DuePrechecks:
     """
 
     prechecks: tuple[Precheck, ...]
-    newest: SecretVersion = field(repr=False, compare=False)
+    newest: SecretVersion | None = field(repr=False, compare=False)
     worked: SecretVersion | None = field(repr=False, compare=False)
     failure: ContentVerdict | None = None
     may_go_untested: bool = False

@@ -198,6 +198,11 @@ class Rank(IntEnum):
 
     Work goes on, so the holds below stop nothing yet.
     """
+    VALUE_REFUSED = auto()
+    """A precheck refuses the KV value in use, and no other is on its way.
+
+    Requests fail now, while a pause alerts nobody.
+    """
     CERTIFICATE_EXPIRED = auto()
     """The KV certificate in use has ended, and no other is on its way.
 
@@ -287,6 +292,11 @@ class Rank(IntEnum):
     """A restart may harm a service.
 
     It has its version, and only the next one will be held.
+    """
+    UNTESTED = auto()
+    """A precheck accepts a wrong value, or has never accepted any.
+
+    It will not tell a typo from a right value.
     """
     CONTENT_CHANGED = auto()
     """The configuration describes other content.

@@ -20,8 +20,7 @@ _MESSAGES = {
     WhyCredentialIsUnchecked.NO_PASSWORD: "`precheck` has no password for it, "
     "since it was issued before the"
     " leading bridge started or before `precheck` was set",
-    WhyCredentialIsUnchecked.INCONCLUSIVE: "the database has neither accepted nor refused "
-    "the last login of"
-    " `precheck`",
+    WhyCredentialIsUnchecked.INCONCLUSIVE: "the server of `precheck` has neither accepted nor"
+    " refused it in the last try",
     WhyCredentialIsUnchecked.NO_BRIDGE: "only a running bridge repeats `precheck`",
 }

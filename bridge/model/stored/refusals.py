@@ -26,7 +26,8 @@ from bridge.model.versions.source import Identity
 DELAYS_AFTER_REFUSAL = (10.0, 60.0, 300.0)
 """Seconds before each further try of a refused value. Its server may get it a little late."""
 
-_FIRST_DELAY_WITHOUT_ANSWER, _LONGEST_DELAY_WITHOUT_ANSWER = 5.0, 120.0
+DELAYS_WITHOUT_ANSWER = 5.0, 120.0
+"""The first and the longest pause between the tries of a value that has no verdict."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -56,8 +57,7 @@ class PrecheckTries:
         if self.may_lock:
             return None
         if not self.refused:
-            delays = _FIRST_DELAY_WITHOUT_ANSWER, _LONGEST_DELAY_WITHOUT_ANSWER
-            return self.at + backoff_delay(self.count, *delays)
+            return self.at + backoff_delay(self.count, *DELAYS_WITHOUT_ANSWER)
         if self.count > len(DELAYS_AFTER_REFUSAL):
             return None
         return self.at + DELAYS_AFTER_REFUSAL[self.count - 1]

@@ -64,6 +64,7 @@ from bridge.model.versions.labels import (
     SAME_BUT_FOR_NEWLINE,
     SAME_BYTES,
     SHAPE,
+    TRIED,
     UNCHANGED,
     UNCONFIRMED,
     UNUSED,
@@ -74,6 +75,7 @@ from bridge.model.versions.labels import (
 )
 from bridge.model.versions.names import rotation_name
 from bridge.model.versions.source import Identity, InvalidatedBy, Source
+from bridge.model.versions.tried import TriedByPrecheck, read_tried
 from bridge.model.versions.version_name import VersionName, display_name_of_version
 
 
@@ -131,7 +133,8 @@ class SecretVersion:
         fields: The record of its fields; None if it was issued, adopted, or mirrored by a release
             without that label.
         keys: The public keys in its files; None if unknown, or if it was issued.
-        prechecked: The fields that a precheck's server had accepted when it was mirrored.
+        prechecked: The fields that a precheck's server has accepted, and thereby tested.
+        tried: What the server of each precheck has last said about it.
         flaws: The signs of damage with which it was mirrored, as a message.
         is_warned_of: Whether ``flaws`` has one of a certificate that nobody has approved.
         databases: The files that each database in the swarm was set up with, by service name.
@@ -182,6 +185,7 @@ class SecretVersion:
     fields: FieldRecord | None = None
     keys: KeysByFile | None = None
     prechecked: frozenset[str] = frozenset()
+    tried: TriedByPrecheck = frozendict()
     flaws: str | None = None
     is_warned_of: bool = False
     databases: Mapping[str, tuple[str, ...]] = frozendict()
@@ -823,7 +827,9 @@ def _read_prechecked(labels: Mapping[str, str]) -> frozenset[str]:
     return _NO_FIELDS
 
 
-def _read_label[T](labels: Mapping[str, str], name: str, read: Callable[[str], T]) -> T | None:
+def _read_label[T](
+    labels: Mapping[str, str], name: str, read: Callable[[str], T | None]
+) -> T | None:
     return read(labels[name]) if name in labels else None
 
 
@@ -876,6 +882,7 @@ def _read_version(secret: DockerSecret) -> SecretVersion | None:
         fields=_read_label(labels, FIELDS, FieldRecord.read),
         keys=read_keys(labels.get(KEYS, "")),
         prechecked=_read_prechecked(labels),
+        tried=_read_label(labels, TRIED, read_tried) or _EMPTY_MAP,
         flaws=labels.get(FLAWS),
         is_warned_of=WARNED in labels,
         databases=_read_databases(labels),

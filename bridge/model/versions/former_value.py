@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 
 from bridge.model.versions.outcome import FieldChanges
+from bridge.model.versions.tried import Tried
 from bridge.model.versions.version_name import VersionName
 
 NO_CHANGES = FieldChanges()
@@ -42,6 +43,7 @@ class FormerValue:
         changes: All that this write has changed, with the places that still have the value.
         is_marked: Whether its version is mirrored, has worked, and has the label ``unused``.
         is_whole: Whether all values of that version are unused.
+        tried: Whether it still works; None if no precheck tries its field.
     """
 
     version: VersionName
@@ -51,6 +53,12 @@ class FormerValue:
     changes: FieldChanges = NO_CHANGES
     is_marked: bool = False
     is_whole: bool = False
+    tried: Tried | None = None
+
+    @property
+    def proof(self) -> Tried | None:
+        """Whether it still works, once it may be revoked; None if nothing can show that."""
+        return self.tried if self.doubt is None else None
 
     @property
     def answer(self) -> Answer:

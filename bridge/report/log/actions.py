@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from bridge.decide.status.outcome.answer import former_values_of
+from bridge.decide.status.answer import former_values_of
 from bridge.decide.status.subjects import subjects_of, version_subject
 from bridge.model.cycle.actions import (
     Action,

@@ -185,7 +185,9 @@ def _problems_from_holds(plan: Plan, failed: Collection[Problem]) -> Iterator[tu
     many = any(hold.reason == Reason.MANY_MISSING for hold in holds)
     dangers = (n for n in plan.notices if n.reason in _NOTICES_OF_DANGER)
     for hold in (*holds, *dangers):
-        event = Topic.LEASE_DANGER if hold.reason.family == ReasonFamily.LEASE else Topic.HELD
+        is_lost = hold.reason == Reason.CREDENTIAL_ENDED and not hold.service
+        is_danger = is_lost or hold.reason.family == ReasonFamily.LEASE
+        event = Topic.LEASE_DANGER if is_danger else Topic.HELD
         if hold.reason == Reason.RELEASE_ROLLED_BACK:
             event = Topic.FAILED  # the service's team wrongly believes that its release is live
         cause = Reason.MANY_MISSING if many and hold.reason in GONE_FROM_VAULT else hold.reason

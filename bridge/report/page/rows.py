@@ -4,8 +4,8 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from urllib.parse import quote
 
+from bridge.decide.status.answer import current_outcome, former_values_of, guesses_behind
 from bridge.decide.status.details import alias_summaries, task_counts
-from bridge.decide.status.outcome.answer import current_outcome, former_values_of, guesses_behind
 from bridge.decide.status.standing import setback_of
 from bridge.decide.status.stored_notes import stored_notes_of
 from bridge.model.configuration.desired import Desired

@@ -8,7 +8,7 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from bridge.decide.status.advice import advice_for_unchecked_credential
-from bridge.decide.status.outcome.answer import are_all_answers_revoke, former_values_of
+from bridge.decide.status.answer import are_all_answers_revoke, former_values_of
 from bridge.model.advice.sentences import format_steps
 from bridge.model.cycle.conditions import Condition, Hold, LeaseCondition, ServiceCondition
 from bridge.model.reasons import VAULT_UNAVAILABLE, Reason, State
@@ -17,6 +17,7 @@ from bridge.model.text.names import abbreviated_list
 from bridge.model.text.times import rounded_duration_text, timestamp, timestamp_or_none
 from bridge.model.versions.former_value import FormerValue
 from bridge.model.versions.source import HAND_MADE_VERSION, InvalidatedBy
+from bridge.model.versions.tried import TryResult
 from bridge.model.versions.version_name import VersionName, short_name
 from bridge.report.next_step import (
     next_step,
@@ -91,6 +92,9 @@ def status_json(conditions: Iterable[Condition]) -> dict[str, Any]:
     }
 
 
+_WORKS = {TryResult.STILL_WORKS: True, TryResult.DEAD: False}
+
+
 def _former_value_json(value: FormerValue) -> dict[str, Any]:
     return {
         "version": value.version.number,
@@ -98,6 +102,7 @@ def _former_value_json(value: FormerValue) -> dict[str, Any]:
         "field": value.field or None,
         "replaced_by": value.write or None,
         "answer": value.answer,
+        "works": _WORKS.get(value.proof.result) if value.proof else None,
     }
 
 

@@ -5,8 +5,10 @@ from collections.abc import Collection, Mapping, Sequence
 from bridge import encode
 from bridge.model.cycle.joined_outcome import with_changed_leaves
 from bridge.model.text.names import abbreviated_list
-from bridge.model.versions.former_value import Doubt
+from bridge.model.text.times import timestamp
+from bridge.model.versions.former_value import Doubt, FormerValue
 from bridge.model.versions.outcome import FieldChanges, Version
+from bridge.model.versions.tried import TryResult
 from bridge.report.vault_status.documents import SecretStatus
 
 _NOT_COMPARED = "not compared with the former version, which the bridge could not read"
@@ -166,3 +168,15 @@ def doubt_text(doubt: Doubt, changes: FieldChanges) -> str:
             return "the new one is untested"
         case _:
             return "the rotation is not confirmed"
+
+
+def proof_text(value: FormerValue) -> str:
+    """Return whether a value that may be revoked still works; empty if no precheck tries it."""
+    if value.proof is None:
+        return ""
+    at = timestamp(value.proof.at)
+    if value.proof.result == TryResult.DEAD:
+        return f"is refused since {at}"
+    if value.proof.result == TryResult.STILL_WORKS:
+        return f"still works, as of {at}"
+    return f"is not checked: {value.proof.message}"

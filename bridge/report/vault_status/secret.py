@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from bridge.decide.status.outcome.answer import (
+from bridge.decide.status.answer import (
     current_outcome,
     former_values_of,
     guesses_behind,

@@ -3,7 +3,7 @@
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass
 
-from bridge.decide.status.outcome.answer import current_outcome, former_values_of
+from bridge.decide.status.answer import current_outcome, former_values_of
 from bridge.decide.status.standing import Setback
 from bridge.model.cycle.conditions import Condition
 from bridge.model.reasons import Reason, State
@@ -16,6 +16,7 @@ from bridge.report.next_step import unconfirmed_users_warning
 from bridge.report.vault_status.documents import Certificate
 from bridge.report.vault_status.field_changes import (
     doubt_text,
+    proof_text,
     shared_values_text,
     unread_versions_text,
 )
@@ -94,6 +95,10 @@ class Summary:
         is_warned_of = (condition.state, condition.reason) == (State.SYNCED, Reason.CONTENT_DAMAGED)
         if is_warned_of and self.current and self.current.flaws:
             yield f"the new value looks damaged: {self.current.flaws}"
+        if (condition.state, condition.reason) == (State.SYNCED, Reason.PRECHECK_FAILED):
+            yield condition.message
+        proofs = {v.version.number: proof_text(v) for v in former_values_of(condition) if v.proof}
+        yield from (f"the value of v{number} {text}" for number, text in proofs.items())
         if condition.overdue:
             yield f"a rotation is overdue since {timestamp_or_none(condition.overdue_at)}"
         yield from self._credential_warnings(certificates)
@@ -200,7 +205,7 @@ def _summary_without_hold(condition: Condition, name: str, used: str) -> str:
 def _problem_with_version_in_use_text(condition: Condition) -> str:
     reason = condition.delivery.reason
     is_invalid = condition.has_lost_credential and not condition.may_lost_credential_work
-    if is_invalid and reason != Reason.LEASE_VANISHED:
+    if is_invalid and reason not in (Reason.LEASE_VANISHED, Reason.CREDENTIAL_ENDED):
         return "it is no longer valid, and its replacement is held"
     if condition.reason == Reason.LEASE_ENDING:
         return _ALTHOUGH_IN_USE[Reason.LEASE_ENDING]

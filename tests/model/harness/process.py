@@ -83,6 +83,8 @@ class Process:
         swarm = cast("Swarm", self._manager)
         wiring = Wiring(configuration, clock=clock, vault=cast("Vault", bench.vault), swarm=swarm)
         wiring.lease = _GrantedLease(swarm, self.desired.instance, lambda: bench.fence)
+        self.prechecks = wiring.prechecks
+        self.prechecks.keeps_running = True
         wiring.lead = Leadership(wiring.lease, lambda: False)
         with (
             patch("bridge.loop.watch.VaultWatcher", self._make_watcher),

@@ -67,11 +67,31 @@ class Providers:
     def answering(self):
         """Answer the bridge's tries within its cycle."""
         self._may_have_control.clear()
-        with (
-            patch("bridge.apply.prechecks.try_value", self.try_value),
-            patch("bridge.apply.prechecks.start_in_thread", _at_once),
-        ):
+        with answered_by(self.try_value):
             yield
+
+
+@contextmanager
+def answered_by(try_value, start=None):
+    """Let a function answer the bridge's tries, by default within the cycle that starts them."""
+    with (
+        patch("bridge.servers.prechecks.try_value", try_value),
+        patch("bridge.servers.runner.start_in_thread", start or _at_once),
+        patch("bridge.apply.watched_values.CONFIRM_AFTER", 0.0),
+    ):
+        yield
+
+
+@contextmanager
+def refusing_only_typos():
+    """Let each precheck pass, unless a field begins with `typo` or is spoilt."""
+
+    def try_value(precheck, fields):
+        is_typo = any(fields.get(name, "").startswith("typo") for name in precheck.fields)
+        return PrecheckFailure("db refuses it", is_refusal=True) if is_typo else None
+
+    with answered_by(try_value), patch("bridge.model.logins._spoilt", lambda _: "typo, spoilt"):
+        yield
 
 
 def _at_once(call):

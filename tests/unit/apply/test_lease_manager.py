@@ -31,6 +31,7 @@ from bridge.model.versions.labels import (
     identity_labels,
 )
 from bridge.model.versions.source import ROLE_PATH_CREATED, Identity
+from bridge.servers.issued_logins import IssuedLogins
 from bridge.servers.swarm import Swarm
 from bridge.servers.vault import Vault
 from bridge.sources.database.source import DatabaseRole
@@ -130,6 +131,7 @@ class Scene:
         return LeaseManager(
             cast("Vault", vault),
             cast("Swarm", swarm),
+            logins=IssuedLogins(lambda: 0.0),
             instance="default",
             read_swarm=self._stub("look", view),
             fence=self._fenced,

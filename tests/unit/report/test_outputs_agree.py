@@ -2,18 +2,16 @@
 
 import io
 import json
-from concurrent.futures import Future
 from dataclasses import replace
 
 import pytest
 from rich.console import Console
 
-from bridge.apply import prechecks
 from bridge.cli.wait.follow import closing_lines, result_as_json, with_untested_values_held
 from bridge.decide.commands.pending_work import pending_work_of
 from bridge.evidence.histories import histories_of
 from bridge.evidence.records import RecordAuthor, records_of_outcome, with_test_of_successor
-from bridge.model.configuration.probe import Engine, Precheck, PrecheckFailure
+from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.plan import CycleReport
 from bridge.model.reporting.vitals import HeartbeatRecord
 from bridge.report.http.answers import BridgeState
@@ -23,6 +21,7 @@ from bridge.report.status.one_secret import print_secret_details
 from bridge.report.status.table import print_status, status_json
 from bridge.report.vault_status.inventory import row_exit_code
 from bridge.report.vault_status.verdict import WaitGoal
+from tests.model.harness.providers import refusing_only_typos
 from tests.model.harness.status import Status
 from tests.support.fakes.cluster import POISON
 from tests.support.one_service import NANO, OneService
@@ -41,10 +40,9 @@ BY_EXIT_CODE = {0: ARRIVED, 3: HELD, 5: FAILED}
 
 
 @pytest.fixture(autouse=True)
-def _every_precheck_passes(monkeypatch):
-    passed = Future()
-    passed.set_result(None)
-    monkeypatch.setattr(prechecks, "start_in_thread", lambda _try: passed)
+def _every_precheck_passes():
+    with refusing_only_typos():
+        yield
 
 
 def advice_in(text):
@@ -241,12 +239,9 @@ def test_the_next_rotation_takes_no_answer_back(third):
     assert on_new == dict.fromkeys(on_new, UNDER_WAY if third == "third" else on_new["wait"])
 
 
-def test_a_refusal_is_said_while_an_earlier_version_bakes(monkeypatch):
+def test_a_refusal_is_said_while_an_earlier_version_bakes():
     day = Outputs(has_precheck=True)
     tasks_are_baking(day)
-    refused = Future()
-    refused.set_result(PrecheckFailure("db refuses it", is_refusal=True))
-    monkeypatch.setattr(prechecks, "start_in_thread", lambda _try: refused)
     day.write("typo", 6)
     assert day.plan.conditions[0].services[0].phase == "Baking"
     (result,) = result_as_json(*day.wait(until_unused=False))["results"]

@@ -591,7 +591,9 @@ def _binding_if_version_is_withheld(binding: Binding, wanted: SecretVersion) -> 
     if wanted != target.versions[0]:
         return binding  # a newer version is quarantined, and a hold would hide that
     reason = _REASON_BY_DELETION[target.deletion_of(wanted)]
-    if wanted.is_gone and wanted.quarantined:
+    if target.facts_of(wanted).is_refused:
+        reason = Reason.CREDENTIAL_ENDED
+    elif wanted.is_gone and wanted.quarantined:
         reason = Reason.FAILED_ELSEWHERE  # it is not mirrored again before a ``retry``
     elif wanted.is_gone and (target.create or target.secret.leased):
         hold = binding.make_hold(Reason.LOOKING_AGAIN, f"{why}, and is replaced", waits=True)

@@ -13,5 +13,6 @@ People revoke credentials on these answers, so any doubt means no.
 - ``obstacles.py`` says what an unfinished rotation waits for.
 - ``tested.py`` says which values count as tested.
 - ``values.py`` lists the former values, each with one answer: keep, test first, or revoke.
-- ``answer.py`` has the functions that outputs call.
+
+``../answer.py`` has the functions that outputs call.
 """

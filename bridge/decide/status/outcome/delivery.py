@@ -6,9 +6,9 @@ from functools import cached_property
 from itertools import repeat
 
 from bridge.decide.context import Context
+from bridge.decide.status.answer import refusal_of_current_version
 from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.outcome import obstacles
-from bridge.decide.status.outcome.answer import refusal_of_current_version
 from bridge.decide.status.outcome.complete import complete_version, evidence_of
 from bridge.decide.status.outcome.former import Retirement, retirement_before
 from bridge.decide.status.outcome.tested import ALL_FIELDS, untested_fields
@@ -35,7 +35,12 @@ from bridge.model.versions.outcome import RolloutState, Version, VersionOutcome
 from bridge.model.versions.source import Source
 
 _TEMPORARY = (Reason.TRIED_ALONE, Reason.SERVICE_BUSY, Reason.TRYING_AGAIN)
-_HOLD_NO_UPDATE = (Reason.RELEASE_ROLLED_BACK, Reason.KIND_UNKNOWN, Reason.HAND_MADE_IN_USE)
+_HOLD_NO_UPDATE = (
+    Reason.CREDENTIAL_ENDED,
+    Reason.RELEASE_ROLLED_BACK,
+    Reason.KIND_UNKNOWN,
+    Reason.HAND_MADE_IN_USE,
+)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -14,6 +14,7 @@ from bridge.decide.context import Context
 from bridge.decide.status.findings import SecretFindings
 from bridge.decide.status.outcome.tested import ALL_FIELDS, untested_fields
 from bridge.decide.versions.target import SecretTarget
+from bridge.decide.versions.try_results import result_of_former_value, results_in_use
 from bridge.decide.versions.use import freed_fields
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.findings import top_ranked
@@ -45,6 +46,13 @@ def with_former_values(
                 values.setdefault((value.version, value.field), value)
     if not values:
         return condition
+    if target.secret.prechecks:
+        by_name = {version.name: version for version in reversed(target.all_versions)}
+        in_use = results_in_use(target.all_versions, context.swarm)
+        for key, value in values.items():
+            version = by_name.get(value.version)
+            tried = result_of_former_value(target.secret, version, value.field, in_use)
+            values[key] = replace(value, tried=tried)
     return replace(condition, delivery=replace(condition.delivery, former=tuple(values.values())))
 
 

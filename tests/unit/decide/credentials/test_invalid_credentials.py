@@ -8,7 +8,7 @@ from bridge.decide.context import Context
 from bridge.decide.credentials.generations import generations_by_name
 from bridge.decide.credentials.stage import GenerationStage
 from bridge.decide.next_cycle.remember import next_memory
-from bridge.decide.status.outcome.answer import outcomes_of
+from bridge.decide.status.answer import outcomes_of
 from bridge.model.cycle.actions import Annotate, MintGeneration, RollService, TendGeneration
 from bridge.model.cycle.memory import Memory, Outcome, Result
 from bridge.model.reasons import Reason, State

@@ -1,12 +1,10 @@
 """Fields of one path of which a test, a failure or a rollback concerns only some."""
 
 import re
-from concurrent.futures import Future
 from dataclasses import replace
 
 import pytest
 
-from bridge.apply import prechecks
 from bridge.model.configuration.notification import Receiver
 from bridge.model.configuration.probe import Engine, Precheck
 from bridge.model.cycle.plan import CycleReport
@@ -16,6 +14,7 @@ from bridge.report.notifications.routing import INITIAL_RECEIVER_STATE, messages
 from bridge.report.revocation import revocation_lines
 from bridge.report.status.table import status_json
 from tests.model.harness.field_shop import ALL, FIRST, FieldShop, listing
+from tests.model.harness.providers import refusing_only_typos
 from tests.support.fakes import POISON
 from tests.support.fakes.application import Application
 from tests.support.pem import ISSUER, make_pair
@@ -25,10 +24,9 @@ LOGIN = replace(PASSWORD, user_field="USER")
 
 
 @pytest.fixture(autouse=True)
-def every_precheck_passes(monkeypatch):
-    passed = Future()
-    passed.set_result(None)
-    monkeypatch.setattr(prechecks, "start_in_thread", lambda _try: passed)
+def every_precheck_passes():
+    with refusing_only_typos():
+        yield
 
 
 def advice(shop):

@@ -1,97 +1,26 @@
 """A KV value's prechecks, with whole cycles on servers in memory."""
 
-from concurrent.futures import Future
 from dataclasses import replace
 
 import pytest
 
-from bridge.apply import prechecks
-from bridge.decide.status.outcome.answer import current_outcome
-from bridge.decide.versions import controls
+from bridge.decide.status.answer import current_outcome
 from bridge.model.configuration.desired import Format
-from bridge.model.configuration.probe import Engine, Precheck, PrecheckFailure
-from bridge.model.reasons import Reason, State
+from bridge.model.configuration.probe import Engine, PrecheckFailure
+from bridge.model.reasons import State
 from bridge.operate.requests import Operator
 from bridge.setup.render import current_names
-from tests.model.harness.operated import Operated, entry
+from tests.model.harness.operated import entry
 from tests.support.fakes import POISON
 from tests.support.fakes.store import secrets_of
 from tests.unit.decide.aliases.stack import NAMES, Stack
-
-PRECHECK = Precheck(engine=Engine.REDIS, host="db", port=6379, user_field="", password_field="pw")
-SPOILT = "spoilt"
-
-
-class Server:
-    """Refuses a spoilt copy and the passwords that begin with `typo`, unless it is away or hangs.
-
-    Attributes:
-        tries: The new values that it was asked about, without the controls.
-        refused_in_a_row: For each of the answers, how many up to it were refusals.
-    """
-
-    def __init__(self):
-        self.is_away = self.hangs = self.accepts_all = self.trusts = False
-        self.revoked = set()
-        self.tries, self.refused_in_a_row = [], [0]
-        self._is_control = False
-
-    def start(self, call):
-        result = Future()
-        if not self.hangs:
-            self._is_control = False
-            result.set_result(call())
-        return result
-
-    def try_value(self, precheck, fields):
-        if self.is_away:
-            return PrecheckFailure("it cannot be reached", is_refusal=False)
-        value = fields[precheck.password_field]
-        if not self._is_control:
-            self.tries.append(value)
-        self._is_control = True
-        is_typo = value.startswith("typo") and not self.accepts_all
-        is_wrong = (is_typo or value == SPOILT or value in self.revoked) and not self.trusts
-        self.refused_in_a_row.append(self.refused_in_a_row[-1] + 1 if is_wrong else 0)
-        return PrecheckFailure("db refuses it", is_refusal=True) if is_wrong else None
+from tests.unit.decide.versions.checked import PRECHECK, Checked, serving
 
 
 @pytest.fixture
-def server(monkeypatch):
-    server = Server()
-    monkeypatch.setattr(prechecks, "start_in_thread", server.start)
-    monkeypatch.setattr(prechecks, "try_value", server.try_value)
-    monkeypatch.setattr(controls, "spoilt", lambda _value: SPOILT)
-    return server
-
-
-class Checked(Operated):
-    """``api`` has the password ``pw`` of the path ``db``, and perhaps further secrets."""
-
-    def __init__(self, *more, first="p1", content=None, **paths):
-        secret = replace(entry("pw", "db", **(content or {})), prechecks=(PRECHECK,))
-        super().__init__(secret, *more, db={"pw": first, "user": "u1"}, **paths)
-
-    def settle(self):
-        self.seconds_pass(30, rest=6)
-
-    def reconfigure(self, prechecks=(PRECHECK,), **content):
-        secret = self.desired.secrets[0]
-        content = replace(secret.content, **content)
-        self.configure(secrets=(replace(secret, content=content, prechecks=prechecks),))
-        self.restart()
-
-    def read_another_field(self, name):
-        self.reconfigure((replace(PRECHECK, password_field=name),), field=name)
-
-    @property
-    def is_tested(self):
-        return current_outcome(self.condition("pw")).tested
-
-    @property
-    def held(self):
-        condition = self.condition("pw")
-        return (condition.state, condition.reason) == (State.HELD, Reason.PRECHECK_FAILED)
+def server():
+    with serving() as server:
+        yield server
 
 
 def test_a_refused_value_has_four_tries_despite_restarts_and_four_more_after_retry(server):
@@ -346,7 +275,7 @@ def test_a_server_that_is_away_causes_no_tries_of_an_unchanged_field(server, mon
         away = PrecheckFailure("it cannot be reached", is_refusal=False)
         return server.try_value(precheck, fields) if precheck == PRECHECK else away
 
-    monkeypatch.setattr(prechecks, "try_value", try_value)
+    monkeypatch.setattr("bridge.servers.prechecks.try_value", try_value)
     bench = Checked(first="typo", content={"format": Format.JSON})
     bench.reconfigure((PRECHECK, replace(PRECHECK, host="away", password_field="user")))
     bench.rotate("db", user="u2")

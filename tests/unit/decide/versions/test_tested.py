@@ -7,7 +7,7 @@ import pytest
 
 from bridge.decide.context import Context
 from bridge.decide.services.trials import seconds_to_find_fault
-from bridge.decide.status.outcome.answer import current_outcome
+from bridge.decide.status.answer import current_outcome
 from bridge.decide.status.outcome.tested import ALL_FIELDS, untested_fields
 from bridge.model.configuration.desired import Format, ServiceKind
 from bridge.model.configuration.probe import Probe

@@ -13,6 +13,7 @@ from bridge.model.cycle.conditions import Condition, Delivery, Hold, Obstacle
 from bridge.model.reasons import Reason, State
 from bridge.model.versions.former_value import Answer, Doubt, FormerValue
 from bridge.model.versions.outcome import FieldChanges, VersionOutcome, unfinished_state
+from bridge.model.versions.tried import TryResult
 from bridge.model.versions.version_name import VersionName
 
 
@@ -71,6 +72,14 @@ def former_values_of(condition: Condition) -> list[FormerValue]:
     if condition.leases or condition.has_lost_credential or (outcome and not outcome.fields):
         return values  # the bridge revokes these itself
     return [*values, *(FormerValue(version=n, doubt=Doubt.IN_USE) for n in _needed(condition))]
+
+
+def former_values_that_still_work(condition: Condition) -> list[FormerValue]:
+    """Return the values that may be revoked, and that a precheck's server still accepts."""
+    if not any(value.tried for value in condition.delivery.former):
+        return []
+    values = former_values_of(condition)
+    return [v for v in values if v.proof and v.proof.result == TryResult.STILL_WORKS]
 
 
 def _with_latest_write_unconfirmed(
