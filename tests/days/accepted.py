@@ -138,10 +138,6 @@ def _deploys_keep_a_service_down(record):
     return row.event == "deploys" or (replaces_tasks and (row.begins, row.count) == ("during", 1))
 
 
-def _a_restart_repeats_a_pull(record):
-    return record.row.event == "slow-pull" and len(record.writes) > 1
-
-
 ACCEPTED = (
     Accepted(
         "A neighbour with the same secret stays broken, and may still need the former value.",
@@ -245,12 +241,6 @@ ACCEPTED = (
         " begins a real outage. The promise of an alarm demands the alert then.",
         _deploys_keep_a_service_down,
         {"quiet": 600},
-    ),
-    Accepted(
-        "An operator restarts a task that pulls its image, and another node pulls it again. The"
-        " service is down for twice as long, and Swarm does not show why the first task was late.",
-        _a_restart_repeats_a_pull,
-        {"quiet": 240},
     ),
 )
 

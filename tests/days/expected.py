@@ -19,11 +19,13 @@ class Fault(NamedTuple):
 
 FAULTS: tuple[Fault, ...] = (
     Fault(
-        "The bridge's update follows a deploy during a slow pull. The critical alert then comes on"
-        " for two minutes when the pull ends, although no task has failed. The pair plays no part.",
+        "An update or a restart replaces a task during a slow pull, which begins again. Only the"
+        " second pull stops the clock, so the critical alert comes on for two minutes when it ends,"
+        " although no task has failed. The pair plays no part.",
         {"quiet"},
         (
             "rollback,3-attempts,check-10-5-3,exits-0,pool,role,slow-pull,during,redeploys,two-paths",
+            "rollback,check-30-10-10,pool-12m,leak,shared,slow-pull,after-10s,forces",
         ),
     ),
     Fault(
