@@ -234,13 +234,7 @@ def _wait_after_rollback_ends_at(rollout: ServiceRollout) -> float:
     """
     service, changes = rollout.service, rollout.status.changes
     untested = (b for b in rollout.ready if b.candidate and not b.is_known_to_be_right(b.candidate))
-    if changes:
-        is_rolled_back = rollout.status.only_rolls_back and _replaces_open_version(rollout)
-    else:  # Swarm's own rollback may be complete before a task is up
-        is_rolled_back = service.update in ROLLED_BACK and any(
-            version.is_quarantined_for(service.id) for version in rollout.all_versions
-        )
-    if not (is_rolled_back and rollout.health.running and any(untested)):
+    if not (any(untested) and rollout.health.running and _follows_rollback(rollout)):
         return 0.0
     began_at = max((change.began_at for change in changes), default=service.update_started)
     if rollout.health.has_crashed(having=service.secret_ids, after=began_at):
@@ -252,6 +246,15 @@ def _wait_after_rollback_ends_at(rollout: ServiceRollout) -> float:
         return task_start_deadline(rollout, max(began_at, last_up_at + service.delay))
     # Without a health check, a task runs before it works. Give it the time that Swarm would.
     return last_up_at + min(max(service.delay, service.monitor), MAX_WAIT_FOR_FIRST_TASK)
+
+
+def _follows_rollback(rollout: ServiceRollout) -> bool:
+    service = rollout.service
+    if rollout.status.changes:
+        return rollout.status.only_rolls_back and _replaces_open_version(rollout)
+    # Swarm's own rollback has no record, and may be complete before a task is up.
+    has_verdict = any(version.is_quarantined_for(service.id) for version in rollout.all_versions)
+    return service.update in ROLLED_BACK and has_verdict
 
 
 def _seconds_to_count_as_working(rollout: Assessment) -> float:
