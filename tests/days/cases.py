@@ -191,6 +191,10 @@ WITH_EXCEPTIONS = {
     "`--force` after an exit with 0 hides no outage": (
         "global,monitor-180s,slow-start,exits-0,role,revoked,shared,new-leader,during,forces"
     ),
+    "a lost node does not make a global service that is down look scaled to 0": (
+        "global,rollback,3-attempts,check-30-10-10,pool,no-alias,revoked,second-key-revoked,reboot,"
+        "after-10s,redeploys"
+    ),
     "the alert lasts while updates replace tasks that are starting": (
         "start-first,3-attempts,slow-start,exits-0,wrong,second-key-revoked,deploys,after-10s"
     ),

@@ -102,6 +102,12 @@ def with_global_task_counts(
         for (service_id, _), task in latest.items()
         if _should_node_run_a_task(task, global_services[service_id])
     )
+    # If an update has reached only a node that is lost now, the nodes that it has not reached are
+    # still down on the former secrets.
+    stranded = {t.service_id for t in latest.values() if t.lost and not count[t.service_id]}
+    for (service_id, _), task in latest.items():
+        if service_id in stranded and _has_failed_on_its_node(task, global_services[service_id]):
+            count[service_id] += 1
     return [
         replace(s, desired_tasks=count[s.id]) if s and s.id in global_services else s
         for s in services
@@ -110,11 +116,14 @@ def with_global_task_counts(
 
 def _should_node_run_a_task(latest: Task, service: Service) -> bool:
     """Return whether a node should run a task of a global service, judging by its latest task."""
-    # A server that the engine stops as unhealthy may exit with 0, and stay down (`on-failure`).
-    was_stopped = latest.exited_with_0 and service.unhealthy_after > 0 and not service.runs_once
-    has_failed = (latest.failed or was_stopped) and not latest.lost
-    given_up = has_failed and service.secret_ids <= latest.secret_ids
+    given_up = _has_failed_on_its_node(latest, service) and service.secret_ids <= latest.secret_ids
     return latest.desired_state in _WANTED_STATES or given_up
+
+
+def _has_failed_on_its_node(task: Task, service: Service) -> bool:
+    # A server that the engine stops as unhealthy may exit with 0, and stay down (`on-failure`).
+    was_stopped = task.exited_with_0 and service.unhealthy_after > 0 and not service.runs_once
+    return (task.failed or was_stopped) and not task.lost
 
 
 def slots_containing_tasks(wanted: Iterable[Task], tasks: Iterable[Task]) -> list[list[Task]]:
