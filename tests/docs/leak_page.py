@@ -3,11 +3,15 @@
 from tests.docs.pages import blocks, sections
 
 PAGE = "docs/how-to/a-credential-leaked.md"
+PROOF = "Prove that a KV value is refused"
 
 COMMANDS = {
     "window": ("If the rollout is delayed", "--outside-windows"),
     "value: write": ("A value in KV", "vault kv patch"),
-    "value: destroy": ("A value in KV", "vault kv destroy"),
+    "value: destroy": (PROOF, "vault kv destroy"),
+    "value: retry": (PROOF, "vault-bridge retry"),
+    "value: status": (PROOF, "vault-bridge status"),
+    "value: report": (PROOF, "vault-bridge evidence"),
     "dynamic: rotate_on": ("A dynamic role", "vault kv put"),
     "dynamic: now": ("A dynamic role", "--now"),
     "dynamic: leases": ("A dynamic role", "vault list"),

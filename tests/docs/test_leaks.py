@@ -18,6 +18,7 @@ from tests.support.lab import BridgeProcess, Lab
 from tests.support.leases import PATH, ROTATE_ON_PATH, LeasedDatabase
 from tests.support.password_client import PasswordClients
 from tests.support.postgres import Postgres
+from tests.support.prechecks import HEADERS, serving_api
 from tests.support.processes import eventually
 from tests.support.swarm import PrivateSwarm
 
@@ -138,6 +139,38 @@ def test_a_value_in_kv(lab: Lab, postgres: Postgres) -> None:
     assert [number for number in versions if versions[number]["destroyed"]] == ["1"]
     assert lab.swarm.read(lab.name("api"), "key") == [clients.new]
     assert clients.up_since("api")
+
+
+def test_the_proof_that_a_key_is_refused(lab: Lab) -> None:
+    auth = {"method": "token", "token_file": str(lab.token_file)}
+    vault = {"address": lab.vault_address, "auth": auth, "status": {"mount": lab.mount}}
+    audit = {"file": str(lab.folder / "audit.jsonl")}
+    lab.settings(vault=vault, poll={"interval": "1s"}, audit=audit, retain={})
+    path, name = {"secret/shop/db": f"{lab.mount}/db"}, {"db_password": lab.name("db")}
+
+    def status() -> str:
+        return " ".join(_run(lab, ("value: status",), name).split())
+
+    with serving_api() as provider:
+        provider.keys |= {leaked := lab.rotate("db"), new := lab.canary()}
+        precheck = {"url": f"{provider.url}/me", "headers": HEADERS}
+        lab.secret("db", {"api": {"target": "key"}}, precheck=precheck)
+        lab.service("api", replicas=1)
+        lab.start().wait_for("good")
+        (lab.folder / "new.json").write_text(json.dumps({"password": new}))
+        with_precheck = {" -)": " - < new.json)", " --assume-tested": ""}
+        _run(lab, ("value: write",), path | with_precheck, field="password")
+        eventually(lambda: "still works" in status())
+        assert "first seen refused" not in _run(lab, ("value: report",), name)
+
+        provider.keys.remove(leaked)
+        _run(lab, ("value: retry",), name)
+        eventually(lambda: re.search("refuses .* since", status()))
+        _run(lab, ("value: destroy",), path, leaked="1")
+        report = _run(lab, ("value: report",), name)
+        print(status(), report)
+        assert "Former values, and when they were first seen refused:" in report
+        assert "still works" not in status()
 
 
 @pytest.mark.acceptance

@@ -134,7 +134,7 @@ class Shop:
         team.sh("vault kv patch secret/shop/db password=second && vault-bridge wait secret/shop/db")
         team.sh("vault kv patch secret/shop/db note=copied && vault-bridge wait secret/shop/db")
         team.follow(*LEAK, "kv patch", typed='{"password": "third"}', field="password")
-        team.follow(*LEAK, "kv destroy", leaked="2,3")
+        team.follow(leak_page.PAGE, leak_page.PROOF, "kv destroy", leaked="2,3")
         assert _destroyed(site, "shop/db") == [2, 3]
         assert site.file("db_password") == "third"
 
