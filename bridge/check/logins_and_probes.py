@@ -26,11 +26,13 @@ from bridge.model.configuration.probe import (
     probe_for,
 )
 from bridge.model.cycle.world import World
-from bridge.model.logins import login_of
+from bridge.model.logins import can_lock_account, login_of
 from bridge.model.reporting.findings import Finding, Level
+from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView, group_by_key
 from bridge.model.versions.documents import Unreadable
 from bridge.model.versions.source import Identity
+from bridge.model.versions.tried import Tried
 from bridge.servers.database_login import (
     has_driver,
     why_database_is_unreachable,
@@ -49,13 +51,15 @@ class _Value:
 
     Attributes:
         has_successor: Whether Vault has a later version, which the server may expect by now.
-        stored_refusal: The bridge's message, if its last try has ended with a refused login.
+        stored: The bridge's own results that have ended with a refused login.
+        held_refusal: The bridge's message, if its try of a later value has ended so.
     """
 
     name: str
     fields: Mapping[str, str] = field(repr=False)
     has_successor: bool
-    stored_refusal: str | None
+    stored: Mapping[Precheck, Tried]
+    held_refusal: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +75,14 @@ class _Use:
     def account(self) -> tuple[str, int, str]:
         user = login_of(self.precheck, self.value.fields if self.value else {}).user
         return self.precheck.host, self.precheck.port, user
+
+    @property
+    def stored_refusal(self) -> str | None:
+        """The bridge's message, if its last login as this user may have been refused."""
+        if self.value is None:
+            return None
+        tried = self.value.stored.get(self.precheck)
+        return tried.message if tried else self.value.held_refusal
 
 
 def check_prechecks(
@@ -117,24 +129,37 @@ def _value_in_use(
         _, current = secret.source.current(document, now)
     swarm, instance = world.swarm, desired.instance
     own = [v for v in swarm.versions_of(instance, secret.name) if v.shape == secret.content.shape]
-    mirrored = (
-        version.identity
+    mirrored = [
+        version
         for version in (*own, *swarm.versions_of_fields(instance, secret.name))
         if version.identity.source == secret.source
         and not (version.is_quarantined_for_all or version.identity.is_hand_made)
-    )
-    identity = max(mirrored, key=attrgetter("order"), default=current)
+    ]
+    identity = max((v.identity for v in mirrored), key=attrgetter("order"), default=current)
     if not isinstance(identity, Identity) or (fields := read(identity)) is None:
         return None
     return _Value(
         name=f"version {identity.version} of {secret.source}",
         fields=values_as_delivered(fields, secret, desired),
         has_successor=isinstance(current, Identity) and current != identity,
-        stored_refusal=_stored_refusal(secret, swarm),
+        stored=_results_that_may_lock(secret, mirrored),
+        held_refusal=_refusal_of_held_value(secret, swarm),
     )
 
 
-def _stored_refusal(secret: DesiredSecret, swarm: SwarmView) -> str | None:
+def _results_that_may_lock(
+    secret: DesiredSecret, newest_first: Sequence[SecretVersion]
+) -> dict[Precheck, Tried]:
+    newest = {version.secret: version for version in reversed(newest_first)}  # one for each field
+    return {
+        precheck: tried
+        for version in newest.values()
+        for precheck in secret.prechecks
+        if (tried := version.tried.get(precheck.key)) and tried.may_lock
+    }
+
+
+def _refusal_of_held_value(secret: DesiredSecret, swarm: SwarmView) -> str | None:
     verdict = swarm.verdicts.get(secret.name)
     tries = verdict.tries if verdict else None
     if not (verdict and tries and tries.may_lock and tries.count):
@@ -145,7 +170,7 @@ def _stored_refusal(secret: DesiredSecret, swarm: SwarmView) -> str | None:
 def _check_account(uses: Sequence[_Use]) -> Iterator[Finding]:
     """Check the prechecks that log in as one user at one server, one after the other."""
     unreachable = why_database_is_unreachable(uses[0].precheck.host, uses[0].precheck.port)
-    refusal = next(filter(None, (use.value and use.value.stored_refusal for use in uses)), None)
+    refusal = next(filter(None, (use.stored_refusal for use in uses)), None)
     failures: dict[object, PrecheckFailure | None] = {}
     for use in uses:
         precheck, value = use.precheck, use.value
@@ -160,20 +185,27 @@ def _check_account(uses: Sequence[_Use]) -> Iterator[Finding]:
             continue
 
         key = precheck, *map(value.fields.get, sorted(precheck.fields))
+        if tried := value.stored.get(precheck):
+            message = f"{tried.message} (the bridge's own try, which `retry` repeats)"
+            failures[key] = PrecheckFailure(message, is_refusal=tried.fails)
         if key not in failures:
-            if refusal and precheck.engine != Engine.HTTP:
-                cause = f"a second refused login could lock the account. The first was: {refusal}"
-                yield replace(_untried(use, cause), level=Level.WARNING)
-                continue
-            if precheck.engine == Engine.MYSQL:
-                cause = "a refused login could lock the account. The bridge itself will try it"
-                yield _untried(use, cause)
+            if risk := _risk_of_lock_out(use, refusal):
+                yield risk
                 continue
             failures[key] = try_with_controls(precheck, value.fields, None, try_value)
         failure = failures[key]
-        if failure and (failure.is_refusal or failure.is_answer) and not failure.is_unsent:
+        if failure and failure.says_no and not failure.is_unsent:
             refusal = failure.message
         yield _finding_for_try(use, value, failure)
+
+
+def _risk_of_lock_out(use: _Use, refusal: str | None) -> Finding | None:
+    if refusal and can_lock_account(use.precheck):
+        cause = f"a second refused login could lock the account. The first was: {refusal}"
+        return replace(_untried(use, cause), level=Level.WARNING)
+    if use.precheck.engine == Engine.MYSQL:
+        return _untried(use, "a refused login could lock the account. The bridge itself tries it")
+    return None
 
 
 def _obstacle(use: _Use, unreachable: str | None) -> Finding | None:

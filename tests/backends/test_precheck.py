@@ -75,6 +75,8 @@ def test_check_locks_no_account_of_mariadb(lab, require, tmp_path_factory):
         lab.secret("key", {}, precheck=f"mysql://shop@{HOST}:{server.port}")
         for _ in range(3):
             assert "was not tried" in " ".join(lab.cli("check", "--values").split())
+        lab.cli("sync", code=None)
+        assert "Access denied" in " ".join(lab.cli("check", code=3).split())
         precheck = Precheck(engine=Engine.MYSQL, host=HOST, port=server.port)
         assert try_value(precheck, {"username": "shop", "password": "other"}) is None
 

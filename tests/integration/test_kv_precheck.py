@@ -11,6 +11,7 @@ from psycopg.sql import SQL, Identifier, Literal
 
 from bridge.decide.versions.controls import try_with_controls
 from bridge.model.configuration.probe import Engine, Precheck
+from bridge.model.versions.labels import PRECHECKED
 from bridge.servers.prechecks import try_value
 from tests.support.certificates import Authority
 from tests.support.prechecks import HEADERS, Api, rotate_past_a_typo, serving_api
@@ -130,6 +131,14 @@ def test_check_tries_the_value_in_use_and_adds_no_second_refusal(lab, postgres, 
     assert _refused_logins(postgres, role) == before
 
 
+def test_check_reports_the_bridges_own_refusal_without_a_login(lab, postgres, role):
+    postgres.execute(SQL("alter role {} password 'other'").format(Identifier(role)))
+    lab.secret("key", {}, precheck=f"postgresql://{role}@{postgres.host}:{postgres.port}/postgres")
+    lab.cli("sync", code=None)
+    assert "the bridge's own try" in _check(lab, code=3)
+    assert _refused_logins(postgres, role) == 1
+
+
 def test_check_tries_one_path_of_a_tree(lab, api):
     api.keys.update(lab.rotate(f"keys/{name}") for name in ("a", "b"))
     precheck = {"url": f"{api.url}/me", "headers": HEADERS}
@@ -139,6 +148,34 @@ def test_check_tries_one_path_of_a_tree(lab, api):
     api.paths.clear()
     assert "refuses a wrong value" in _check(lab, code=0)
     assert api.paths == ["/me", "/me"]
+
+
+def test_a_field_with_a_whole_url_is_tried_as_its_login(lab, postgres, role):
+    server = f"{postgres.host}:{postgres.port}/postgres"
+
+    def write(password, host="db"):
+        lab.vault.write(lab.mount, "key", password=f"postgresql://{role}:{password}@{host}/shop")
+
+    def accept(password):
+        postgres.execute(
+            SQL("alter role {} password {}").format(Identifier(role), Literal(password))
+        )
+
+    def tested(number):
+        return lab.swarm.secret(lab.name(f"key_v{number}"))["Spec"]["Labels"].get(PRECHECKED)
+
+    accept("first")
+    write("first")
+    lab.secret("key", {}, precheck=f"postgresql://{server}")
+    lab.sync()
+    write("typo")
+    assert "refuses it" in " ".join(lab.cli("sync", code=3).split())
+    accept("sec/ond")
+    write("sec%2Fond")
+    lab.sync()
+    write("sec%2Fond", host="bd")
+    lab.sync()
+    assert (tested(4), tested(5)) == ('["password"]', None)
 
 
 def test_a_server_that_hangs_holds_only_its_write_until_that_is_approved(lab, api):
