@@ -154,7 +154,7 @@ def test_a_field_with_a_whole_url_is_tried_as_its_login(lab, postgres, role):
     server = f"{postgres.host}:{postgres.port}/postgres"
 
     def write(password, host="db"):
-        lab.vault.write(lab.mount, "key", password=f"postgresql://{role}:{password}@{host}/shop")
+        lab.vault.write(lab.mount, "url", password=f"postgresql://{role}:{password}@{host}/shop")
 
     def accept(password):
         postgres.execute(
@@ -162,11 +162,12 @@ def test_a_field_with_a_whole_url_is_tried_as_its_login(lab, postgres, role):
         )
 
     def tested(number):
-        return lab.swarm.secret(lab.name(f"key_v{number}"))["Spec"]["Labels"].get(PRECHECKED)
+        return lab.swarm.secret(lab.name(f"url_v{number}"))["Spec"]["Labels"].get(PRECHECKED)
 
     accept("first")
     write("first")
-    lab.secret("key", {}, precheck=f"postgresql://{server}")
+    lab.secret("url", {"api": {}}, precheck=f"postgresql://{server}")
+    lab.service("api", replicas=1)
     lab.sync()
     write("typo")
     assert "refuses it" in " ".join(lab.cli("sync", code=3).split())
@@ -175,7 +176,7 @@ def test_a_field_with_a_whole_url_is_tried_as_its_login(lab, postgres, role):
     lab.sync()
     write("sec%2Fond", host="bd")
     lab.sync()
-    assert (tested(4), tested(5)) == ('["password"]', None)
+    assert (tested(3), tested(4)) == ('["password"]', None)
 
 
 def test_a_server_that_hangs_holds_only_its_write_until_that_is_approved(lab, api):
