@@ -304,6 +304,7 @@ def _held(
             count=count + 1,
             refused=refused,
             may_lock=any(f.may_lock for f in failures.values()),
+            is_answered=any(f.says_no for f in failures.values()),
         ),
     )
     return Outcome(action, Result.REFUSED, message, verdict)

@@ -28,11 +28,13 @@ _STEPS_AFTER_REFUSAL = (
     Step("write a corrected value", Write(corrects=True)),
     Step("retry", Command("retry"), when="the server accepts the value by now"),
 )
-_STEPS_WITHOUT_ANSWER = (
-    Step("let the bridge reach the server of `precheck`", when="it cannot"),
-    Step("correct the value or `precheck`, and retry", Command("retry"), when="the server answers"),
-    Step("approve it", Command("approve"), when="it may go to the services untested"),
+_APPROVE = Step("approve it", Command("approve"), when="it may go to the services untested")
+_STEPS_WITHOUT_CONTROL = (
+    Step("write a corrected value", Write(corrects=True), when="the value is wrong"),
+    Step("correct `precheck` or the server, and retry", Command("retry")),
+    _APPROVE,
 )
+_STEPS_WITHOUT_ANSWER = (Step("let the bridge reach the server of `precheck`"), _APPROVE)
 
 
 def with_prechecks(target: SecretTarget, context: Context) -> SecretTarget:
@@ -155,11 +157,13 @@ def _with_hold_for_failure(
     if not (tries and tries.count):
         return target  # an operator has run `retry`
     message = f"version {failure.identity.version} of {secret.source}: {failure.message}"
+    is_doubtful = tries.is_answered or tries.may_lock
+    steps = _STEPS_WITHOUT_CONTROL if is_doubtful else _STEPS_WITHOUT_ANSWER
     hold = Hold(
         secret=secret.name,
         reason=Reason.PRECHECK_FAILED,
         message=message + ("; the bridge will try it again" if tries.next_at else ""),
-        steps=_STEPS_AFTER_REFUSAL if tries.refused else _STEPS_WITHOUT_ANSWER,
+        steps=_STEPS_AFTER_REFUSAL if tries.refused else steps,
     )
     if tries.next_at and tries.next_at <= now:
         return replace(target, hold=hold)

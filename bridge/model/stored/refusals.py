@@ -41,6 +41,7 @@ class PrecheckTries:
             takes that back.
         at: The time of the latest try, seconds since the epoch.
         may_lock: Whether no good login has followed a refused one, so that it takes a `retry`.
+        is_answered: Whether a server has said no in the latest try, whoever is at fault.
     """
 
     digest: str
@@ -48,6 +49,7 @@ class PrecheckTries:
     refused: tuple[int, ...] = ()
     at: float = 0.0
     may_lock: bool = False
+    is_answered: bool = False
 
     @property
     def next_at(self) -> float | None:
@@ -150,6 +152,7 @@ class ContentVerdict:
             refused=tuple(map(int, raw["tries"]["refused"])),
             at=float(raw["tries"]["at"]),
             may_lock=raw["tries"].get("may_lock") is True,
+            is_answered=raw["tries"].get("is_answered") is True,
         )
         follows = None
         if "follows" in raw:

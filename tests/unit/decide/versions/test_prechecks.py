@@ -471,6 +471,7 @@ def test_a_precheck_that_fails_the_value_in_use_too_blames_nothing(server):
     bench.seconds_pass(60)
     assert (bench.held, server.tries) == (True, ["p2"])
     assert "both it and the value in use fail" in bench.condition("pw").message
+    assert "reach the server" not in bench.advice("pw")
     bench.run("approve pw")
     bench.settle()
     assert (bench.values, bench.is_tested) == (["p2"], False)
