@@ -13,7 +13,7 @@ from bridge.model.cycle.actions import CreateSecret, RemoveSecret
 from bridge.model.cycle.conditions import Condition, Hold
 from bridge.model.cycle.memory import Outcome, Result
 from bridge.model.cycle.plan import Plan
-from bridge.model.reasons import Reason
+from bridge.model.reasons import Reason, State
 from bridge.model.swarm.view import SwarmView
 from bridge.model.versions.labels import identity_labels
 from bridge.observe.swarm.read import read_swarm_view
@@ -207,7 +207,8 @@ def test_mirroring_gives_way_to_services_that_wait_for_a_turn(has_queue, decidin
     ]
     waiting = Hold(secret="db", service="api", reason=Reason.WAITING_FOR_TURN, message="")
     holds = (waiting,) if has_queue else ()
-    with_services = [SimpleNamespace(name=each.secret, services=("api",)) for each in creations]
+    rotating = {"services": ("api",), "state": State.ROLLING, "versions": (1, 2)}
+    with_services = [SimpleNamespace(name=each.secret, **rotating) for each in creations]
     conditions = cast("tuple[Condition, ...]", with_services)
     plan = Plan(chains=tuple((each,) for each in creations), holds=holds, conditions=conditions)
     scene.clock.now += deciding
