@@ -6,8 +6,8 @@
 - A task that was lost in a reboot looks like a process that crashed with exit code 255.
 """
 
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from operator import attrgetter
@@ -96,22 +96,25 @@ def with_global_task_counts(
     global_services = {s.id: s for s in services if s and s.kind == ServiceMode.GLOBAL}
     global_tasks = [task for task in tasks if task.service_id in global_services]
     global_tasks.sort(key=lambda task: (task.desired_state in _WANTED_STATES, task.state_at))
-    latest = {(task.service_id, task.node or task.id): task for task in global_tasks}
-    count = Counter(
-        service_id
-        for (service_id, _), task in latest.items()
-        if _should_node_run_a_task(task, global_services[service_id])
-    )
-    # If an update has reached only a node that is lost now, the nodes that it has not reached are
-    # still down on the former secrets.
-    stranded = {t.service_id for t in latest.values() if t.lost and not count[t.service_id]}
-    for (service_id, _), task in latest.items():
-        if service_id in stranded and _has_failed_on_its_node(task, global_services[service_id]):
-            count[service_id] += 1
+    latest: defaultdict[str, dict[str, Task]] = defaultdict(dict)
+    for task in global_tasks:
+        latest[task.service_id][task.node or task.id] = task
     return [
-        replace(s, desired_tasks=count[s.id]) if s and s.id in global_services else s
+        replace(s, desired_tasks=_count_nodes_to_run_on(s, latest[s.id].values()))
+        if s and s.id in global_services
+        else s
         for s in services
     ]
+
+
+def _count_nodes_to_run_on(service: Service, latest: Collection[Task]) -> int:
+    """Count the nodes that should run a global service, from the latest task of each."""
+    count = sum(_should_node_run_a_task(task, service) for task in latest)
+    if count or not any(task.lost for task in latest):
+        return count
+    # An update may have reached only a node that is lost now. The others are still down on the
+    # former secrets.
+    return sum(_has_failed_on_its_node(task, service) for task in latest)
 
 
 def _should_node_run_a_task(latest: Task, service: Service) -> bool:
