@@ -147,10 +147,10 @@ class Prechecker:
 
 
 def _permit(action: CreateSecret, due: DuePrechecks, values: Values) -> Permit:
-    """Only the write itself and `retry` ask for a login. The bridge's further tries do not."""
+    """The write and `retry` each ask for one answered login. Further tries ask for none."""
     own = due.failure if due.failure and due.failure.identity == action.identity else None
     tries = own.tries if own else None
-    if tries and tries.count:
+    if tries and tries.count and (tries.is_answered or tries.may_lock):
         return Permit(values, None, tries.may_lock)
     return Permit(values, (action.identity, tries and tries.at), was_refused=False)
 
@@ -280,18 +280,24 @@ def _waiting(action: CreateSecret, prechecks: Iterable[Precheck]) -> Outcome:
     return Outcome(action, Result.MOVED, message, reason=Reason.VERIFYING)
 
 
+def _refusing_positions(
+    due: DuePrechecks, failures: Mapping[Precheck, PrecheckFailure], before: PrecheckTries
+) -> tuple[int, ...]:
+    return tuple(
+        position
+        for position, precheck in enumerate(due.prechecks)
+        if precheck in failures and (failures[precheck].is_refusal or position in before.refused)
+    )
+
+
 def _held(
     action: CreateSecret, due: DuePrechecks, failures: Mapping[Precheck, PrecheckFailure]
 ) -> Outcome:
     """Return the outcome of a failed try. A server that goes away takes no refusal back."""
     earlier = due.failure if due.failure and due.failure.identity == action.identity else None
     tries = (earlier and earlier.tries) or PrecheckTries(digest=digest_of_prechecks(due.prechecks))
-    refused = tuple(
-        position
-        for position, precheck in enumerate(due.prechecks)
-        if precheck in failures and (failures[precheck].is_refusal or position in tries.refused)
-    )
-    worst = max(failures.values(), key=lambda failure: failure.is_refusal)
+    refused = _refusing_positions(due, failures, tries)
+    worst = max(failures.values(), key=lambda failure: (failure.is_refusal, failure.is_answer))
     message = earlier.message if earlier and refused and not worst.is_refusal else worst.message
     count = 0 if refused and not tries.refused else tries.count
     verdict = ContentVerdict(
@@ -304,7 +310,7 @@ def _held(
             count=count + 1,
             refused=refused,
             may_lock=any(f.may_lock for f in failures.values()),
-            is_answered=any(f.says_no for f in failures.values()),
+            is_answered=bool(refused) or worst.says_no,
         ),
     )
     return Outcome(action, Result.REFUSED, message, verdict)

@@ -29,18 +29,22 @@ from bridge.decide.watched import (
     LONG_INTERVAL,
     LatestTry,
     Watched,
+    Writes,
     next_try_at,
     secrets_to_try_before,
+    stored_logins,
+    was_accepted,
     watched_values,
 )
 from bridge.errors import VaultError, VaultRefused
+from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.probe import Precheck, PrecheckFailure
 from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.logins import Values, can_lock_account
 from bridge.model.reasons import Reason
-from bridge.model.versions.source import Identity
+from bridge.model.versions.source import Source
 from bridge.model.versions.tried import Tried, TryResult
 from bridge.servers.precheck_runner import Permit, PrecheckRunner
 from bridge.servers.runner import Try
@@ -75,12 +79,14 @@ class ValueWatcher:
         self._shared: dict[object, Try[tuple[Tried, bool]]] = {}
         self._latest: dict[tuple[str, str], LatestTry] = {}
         self._unwritten: dict[str, dict[str, Tried]] = {}
+        self._recalled: set[Source] = set()
         self._newly_tested: dict[str, frozenset[str]] = {}
 
     def forget_results(self) -> None:
         """Drop what another leader may have outdated."""
         self._inputs, self._started, self._latest, self._unwritten = None, {}, {}, {}
-        self._runner.forget_good_logins()
+        self._recalled = set()
+        self._runner.forget_accounts()
 
     def with_tries(self, plan: Plan, context: Context) -> Plan:
         """Start the due tries; return the plan with their results, less what must wait for one."""
@@ -137,10 +143,15 @@ class ValueWatcher:
         return next_try_at(watched, self._result_of(watched), latest, now, repeats=repeats)
 
     def _is_unfinished(self, watched: Watched, context: Context) -> bool:
-        version = watched.version
-        is_unwritten = watched.is_urgent and version.id in self._unwritten
+        # A rollback is decided by the label, but only a refusal matters to it.
+        results = watched.version.tried.get(watched.precheck.key), self._result_of(watched)
+        is_unwritten = len({bool(each and each.is_refused) for each in results}) > 1
         is_running = watched.key in self._started
-        return is_unwritten or is_running or self._due_at(watched, context.now) <= context.now
+        return (
+            (is_unwritten and watched.is_urgent)
+            or is_running
+            or self._due_at(watched, context.now) <= context.now
+        )
 
     # --- tries -----------------------------------------------------------------------------------
 
@@ -150,7 +161,7 @@ class ValueWatcher:
         deadline, due_at = clock() + _SECONDS_PER_CYCLE, inf
         waiting = {id(started.attempt) for started in self._started.values()}
         self._shared = {key: each for key, each in self._shared.items() if id(each) in waiting}
-        is_vault_away = bool(context.vault.unreachable_message or context.vault.login_refused)
+        is_vault_away = any((context.vault.unreachable_message, context.vault.login_refused))
         for watched in self._watched:
             if watched.key in self._started:
                 continue
@@ -161,7 +172,7 @@ class ValueWatcher:
                 has_values = watched.version.leased or not is_vault_away
                 if not (has_values and self._start(watched, context, read)):
                     # A sealed Vault is reported as such, and changes no result.
-                    is_vault_away = True
+                    is_vault_away = is_vault_away or not self._vault.is_up()
                     self._note_try(watched, context.now, is_silent=True)
                     due_at = min(due_at, self._due_at(watched, context.now))
         return min(due_at, context.now + MAX_PRECHECK_POLL) if self._started else due_at
@@ -169,10 +180,11 @@ class ValueWatcher:
     def _start(self, watched: Watched, context: Context, read: ReadVersion) -> bool:
         """Begin a try; return False if Vault is away."""
         version, before = watched.version, self._result_of(watched)
-        login = self._runner.issued.of(version)
+        secret, login = watched.secret, self._runner.issued.of(version)
         try:
-            values = login.values if login else _values_of(watched.write, watched, context, read)
-            control = _values_of(watched.control, watched, context, read)
+            self._recall_logins(watched.secret, context, read)
+            values = login.values if login else _values_of(watched.writes, secret, context, read)
+            control = _values_of(watched.control, secret, context, read)
             tests = _fields_that_a_pass_tests(watched, before, context, read)
         except VaultError:
             return False
@@ -182,7 +194,8 @@ class ValueWatcher:
             return True
 
         has_passed = bool(before and before.has_passed)
-        permit = Permit(values, watched.occasion or None, bool(before and before.may_lock))
+        may_lock = bool(before and before.may_lock)
+        permit = Permit(values, watched.occasion or None, may_lock, not watched.is_former)
         digests = (self._runner.digest_of(watched.precheck, each) for each in (values, control))
         key = *digests, watched.is_former, has_passed, permit.occasion
         if key not in self._shared:
@@ -192,6 +205,14 @@ class ValueWatcher:
             )
         self._started[watched.key] = _Started(watched, self._shared[key], tests, context.now)
         return True
+
+    def _recall_logins(self, secret: DesiredSecret, context: Context, read: ReadVersion) -> None:
+        if secret.source in self._recalled:
+            return
+        for entry, precheck, writes, is_refused in stored_logins(secret, context):
+            if values := _values_of(writes, entry, context, read):
+                self._runner.assume_login(precheck, values, is_refused=is_refused)
+        self._recalled.add(secret.source)
 
     def _take_results(self, context: Context) -> None:
         # Lost users are reported together, so that a service gets all replacements in one update.
@@ -260,22 +281,30 @@ def _experiment(
         return try_former_value(precheck, values, control, attempt)
     repeat = None if can_lock_account(precheck) else confirm
     return try_value_in_use(
-        precheck, values, control, attempt, has_passed=has_passed, confirm=repeat
+        precheck,
+        values,
+        control,
+        attempt,
+        has_passed=has_passed,
+        was_accepted=has_passed or was_accepted(watched.version, precheck),
+        confirm=repeat,
     )
 
 
-def _fields_of(write: Identity | None, read: ReadVersion) -> Mapping[str, object] | None:
+def _fields_of(writes: Writes, read: ReadVersion) -> Mapping[str, object] | None:
     try:
-        return read(write) if write else None
+        fields = read(writes.own)
+        later = {name: (read(write) or {}).get(name) for name, write in writes.later}
     except VaultRefused:
         return None  # it is deleted, or its path has left the policy
+    return {**fields, **later} if fields else None
 
 
 def _values_of(
-    write: Identity | None, watched: Watched, context: Context, read: ReadVersion
+    writes: Writes | None, secret: DesiredSecret, context: Context, read: ReadVersion
 ) -> Values | None:
-    fields = _fields_of(write, read)
-    return values_as_delivered(fields, watched.secret, context.desired) if fields else None
+    fields = _fields_of(writes, read) if writes else None
+    return values_as_delivered(fields, secret, context.desired) if fields else None
 
 
 def _fields_that_a_pass_tests(
@@ -283,9 +312,9 @@ def _fields_that_a_pass_tests(
 ) -> frozenset[str]:
     version, secret = watched.version, watched.secret
     is_known = before is not None and before.result == TryResult.PASSED
-    fields = (
-        None if is_known or watched.is_former or version.leased else _fields_of(watched.write, read)
-    )
+    if is_known or watched.is_former or version.leased:
+        return frozenset()
+    fields = _fields_of(watched.writes, read)
     if fields is None or version.shape not in ("", secret.content.shape):
         return frozenset()
     versions = context.swarm.versions_of(context.instance, secret.name)

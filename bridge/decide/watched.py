@@ -17,19 +17,26 @@ from bridge.decide.context import Context
 from bridge.decide.status.answer import former_values_of
 from bridge.decide.status.unchecked import generations_to_precheck
 from bridge.decide.versions.approvals import failed_precheck
+from bridge.decide.versions.field_writes import writes_with_value
 from bridge.decide.versions.rollback_targets import requested_rollback_target
-from bridge.decide.versions.try_results import prechecks_of_field, versions_in_use
+from bridge.decide.versions.try_results import (
+    prechecks_of_field,
+    version_that_worked,
+    versions_in_use,
+)
 from bridge.model.backoff import backoff_delay
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.probe import Precheck
 from bridge.model.cycle.actions import Chain, NoteState, RollService
 from bridge.model.cycle.conditions import Condition
 from bridge.model.cycle.plan import Plan
+from bridge.model.logins import can_lock_account
 from bridge.model.stored.marks import version_ids_in_references
 from bridge.model.stored.refusals import DELAYS_WITHOUT_ANSWER
 from bridge.model.stored.requests import REQUEST_PREFIX, RequestCommand
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.former_value import Answer
 from bridge.model.versions.source import Identity
 from bridge.model.versions.tried import Tried, TryResult
@@ -39,11 +46,23 @@ DAY = 86400.0
 LONG_INTERVAL = 3600.0
 """From this interval on, the time of each try is stored, so that a restart adds none."""
 
-FRESH_SECONDS = 60.0
+FRESH_SECONDS = 120.0
 """Seconds for which the try before a rollback counts for those of further services."""
 
 _Awaited = Mapping[str, Sequence[SecretVersion]]
 """The secrets that a plan rolls back or retries, each with the rollback's targets."""
+
+
+@dataclass(frozen=True, slots=True)
+class Writes:
+    """Where Vault has the fields that tasks present together with a version.
+
+    Attributes:
+        later: The fields of `files: all` that a later write has changed, each with that write.
+    """
+
+    own: Identity
+    later: tuple[tuple[str, Identity], ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True, slots=True)
@@ -51,8 +70,7 @@ class Watched:
     """A version at one precheck.
 
     Attributes:
-        write: The write with the fields to try.
-        control: Another write that is expected to pass, if any.
+        control: Those of another version that is expected to pass, if any.
         is_former: Whether its value may be revoked.
         is_urgent: Whether a rollback or a command waits for the result.
         occasion: Stands for the operator's command that waits; empty if none does.
@@ -61,8 +79,8 @@ class Watched:
     secret: DesiredSecret
     version: SecretVersion
     precheck: Precheck
-    write: Identity
-    control: Identity | None = None
+    writes: Writes
+    control: Writes | None = None
     is_former: bool = False
     is_urgent: bool = False
     occasion: str = ""
@@ -74,8 +92,10 @@ class Watched:
 
     def interval(self, tried: Tried | None) -> float:
         """Return the seconds between its tries."""
-        is_daily = self.is_former and tried is not None and tried.result == TryResult.STILL_WORKS
-        return max(DAY, self.precheck.every) if is_daily else self.precheck.every
+        if not self.is_former:
+            return self.precheck.every
+        is_known = tried is not None and tried.result == TryResult.STILL_WORKS
+        return max(DAY if is_known else LONG_INTERVAL, self.precheck.every)
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,18 +176,60 @@ def watched_values(plan: Plan, context: Context) -> list[Watched]:
         secret = secrets.get(condition.name)
         if secret is None or secret.leased or secret.config_error:
             continue
-        is_retry = swarm.pending_request(RequestCommand.RETRY, secret.name)
-        if is_retry and failed_precheck(secret.name, swarm):
-            continue  # the one login that `retry` allows is for the held value
+        if _is_left_to_held_value(secret.name, swarm) and not awaited.get(secret.name):
+            continue
         watched += _values_in_use(secret, awaited, context)
         watched += _former_values(secret, condition, awaited, context)
     watched += (
-        Watched(secret=secret, version=v, precheck=each, write=v.identity)
+        Watched(secret=secret, version=v, precheck=each, writes=Writes(v.identity))
         for v in generations_to_precheck(desired, swarm)
         if (secret := secrets[v.secret])
         for each in secret.prechecks
     )
-    return sorted(watched, key=lambda each: not each.is_urgent)
+    return sorted(watched, key=lambda each: (not each.is_urgent, not each.occasion))
+
+
+def _is_left_to_held_value(name: str, swarm: SwarmView) -> bool:
+    """Return whether a held value is about to be tried, which a refusal before it would forbid."""
+    verdict = failed_precheck(name, swarm)
+    if verdict is None or verdict.tries is None:
+        return False
+    is_due = bool(verdict.tries.refused) and verdict.tries.next_at is not None
+    return is_due or swarm.pending_request(RequestCommand.RETRY, name) is not None
+
+
+def stored_logins(
+    secret: DesiredSecret, context: Context
+) -> list[tuple[DesiredSecret, Precheck, Writes, bool]]:
+    """Return the logins with a path's values, the latest first, each with whether it was refused.
+
+    No label names an account, so a new leader reads these values to learn which it must leave
+    alone. The list is empty if there is no such account.
+    """
+    logins = [
+        (at, (entry, precheck, writes, is_refused))
+        for entry in context.desired.secrets_by_source.get(secret.source, ())
+        for precheck in filter(can_lock_account, entry.prechecks)
+        for at, writes, is_refused in _logins_of_entry(entry, precheck, context)
+    ]
+    if not any(login[-1] for _, login in logins):
+        return []
+    return [login for _, login in sorted(logins, key=lambda each: (-each[0], not each[1][-1]))]
+
+
+def _logins_of_entry(
+    entry: DesiredSecret, precheck: Precheck, context: Context
+) -> Iterator[tuple[float, Writes, bool]]:
+    versions = context.swarm.versions_of(context.instance, entry.name)
+    for version in versions:
+        tried = version.tried.get(precheck.key)
+        if tried and (tried.may_lock or tried.result != TryResult.NO_ANSWER):
+            yield tried.at, _writes_of(version, precheck, {}, context), tried.may_lock
+    verdict = context.swarm.verdicts.get(entry.name)
+    if verdict and verdict.tries and verdict.tries.may_lock:
+        yield verdict.tries.at, Writes(verdict.identity), True
+        if not verdict.tries.refused and (worked := version_that_worked(versions)):
+            yield verdict.tries.at, Writes(worked.identity), True  # its control has failed too
 
 
 def secrets_to_try_before(chain: Chain, context: Context) -> dict[str, list[SecretVersion]]:
@@ -193,24 +255,33 @@ def secrets_to_try_before(chain: Chain, context: Context) -> dict[str, list[Secr
 
 def _values_in_use(secret: DesiredSecret, awaited: _Awaited, context: Context) -> Iterator[Watched]:
     versions = context.swarm.versions_of(context.instance, secret.name)
-    in_use, targets = versions_in_use(versions, context.swarm), awaited.get(secret.name, ())
-    tried = [v for v in versions if (v in in_use or v in targets) and not v.identity.is_hand_made]
+    targets = awaited.get(secret.name, ())
+    needed = [*versions_in_use(versions, context.swarm), *targets]
     for precheck in secret.prechecks:
-        if secret.field_of and secret.content.field == precheck.user_field and not targets:
-            continue  # the field of its password stands for the login
-        key = precheck.key
-        comparable = [v for v in versions if _may_have_fields_of(precheck, v, secret)]
-        for version in (v for v in tried if v in comparable):
-            control = _control_for(version, key, comparable, in_use)
+        readable = [v for v in versions if _may_have_fields_of(precheck, v, secret)]
+        for version in readable:
+            if version not in needed or _is_watched_by_sibling(version, precheck, targets):
+                continue
+            control = _control_for(version, precheck, readable, needed)
+            is_asked = version in targets or not targets  # a rollback asks only for its target
             yield Watched(
                 secret=secret,
                 version=version,
                 precheck=precheck,
-                write=_write_to_try(version, precheck, awaited, context),
-                control=_write_to_try(control, precheck, awaited, context) if control else None,
+                writes=_writes_of(version, precheck, awaited, context),
+                control=_writes_of(control, precheck, awaited, context) if control else None,
                 is_urgent=secret.name in awaited,
-                occasion=_occasion(secret.name, awaited, context.swarm),
+                occasion=_occasion(secret.name, awaited, context.swarm) if is_asked else "",
             )
+
+
+def _is_watched_by_sibling(
+    version: SecretVersion, precheck: Precheck, targets: Sequence[SecretVersion]
+) -> bool:
+    """With `files: all`, the password stands for the login, once the user has passed too."""
+    tried = version.tried.get(precheck.key)
+    is_user = bool(version.field_of) and version.field_name == precheck.user_field
+    return is_user and not targets and tried is not None and tried.result == TryResult.PASSED
 
 
 def _former_values(
@@ -231,8 +302,8 @@ def _former_values(
                     secret=secret,
                     version=version,
                     precheck=precheck,
-                    write=version.identity,
-                    control=_write_to_try(control, precheck, awaited, context),
+                    writes=_writes_of(version, precheck, awaited, context),
+                    control=_writes_of(control, precheck, awaited, context),
                     is_former=True,
                     is_urgent=secret.name in awaited,
                     occasion=_occasion(secret.name, awaited, context.swarm),
@@ -247,6 +318,8 @@ def _may_still_work(version: SecretVersion, key: str) -> bool:
 
 def _may_have_fields_of(precheck: Precheck, version: SecretVersion, secret: DesiredSecret) -> bool:
     """A version that was made with other settings may hold other fields of its write."""
+    if version.identity.is_hand_made:
+        return False
     if version.fields is None or version.shape == secret.content.shape:
         return True
     return not precheck.fields.isdisjoint(version.fields.dates)
@@ -257,40 +330,68 @@ def _occasion(name: str, awaited: _Awaited, swarm: SwarmView) -> str:
     return f"{request.do} {request.at}" if request and not request.refused else ""
 
 
-def _write_to_try(
+def _writes_of(
     version: SecretVersion, precheck: Precheck, awaited: _Awaited, context: Context
-) -> Identity:
+) -> Writes:
     """A field of `files: all` gets no version from a write that only changes its siblings."""
     if not version.field_of:
-        return version.identity
-    names = [f"{version.field_of}_{field}" for field in precheck.fields]
+        return Writes(version.identity)
+    later = []
+    for field in sorted(precheck.fields - {version.field_name}):
+        sibling = _sibling_of(version, f"{version.field_of}_{field}", awaited, context)
+        if sibling and sibling.order > version.order:
+            later.append((field, sibling.identity))
+    # Vault forgets old writes, but the latest ones repeat a field that nobody has changed.
+    source, vault = version.identity.source, context.vault
+    document = vault.result_for(source)
+    if not isinstance(document, KvDocument):
+        return Writes(version.identity, tuple(later))
+    versions = context.swarm.versions_of(context.instance, version.secret)
+    readable = source.versions(document, vault.as_of)
+    repeats = filter(readable.__contains__, writes_with_value(version, versions, document))
+    own = min(repeats, key=lambda write: write.order, default=version.identity)
+    return Writes(own, tuple((field, write) for field, write in later if write.order > own.order))
+
+
+def _sibling_of(
+    version: SecretVersion, name: str, awaited: _Awaited, context: Context
+) -> SecretVersion | None:
+    """Return the version of another field that services have, or last had, beside ``version``."""
+    swarm = context.swarm
+    own, siblings = (swarm.versions_of(context.instance, each) for each in (version.secret, name))
+    in_use = versions_in_use(siblings, swarm)
     if version in awaited.get(version.secret, ()):
-        together = [target for name in names for target in awaited.get(name, ())]
-    else:
-        versions = (context.swarm.versions_of(context.instance, name) for name in names)
-        together = [v for each in versions for v in versions_in_use(each, context.swarm)[:1]]
-    if version not in together:
-        return version.identity
-    return max((each.identity for each in together), key=lambda write: write.order)
+        return next(iter((*awaited.get(name, ()), *in_use)), None)
+    successors = [v for v in own if v.order > version.order and not v.quarantined]
+    if not successors:
+        return next(iter(in_use), None)
+    earlier = (v for v in siblings if v.order < successors[-1].order and not v.quarantined)
+    return next(earlier, None)
+
+
+def was_accepted(version: SecretVersion, precheck: Precheck) -> bool:
+    """Return whether a precheck has accepted a version. Release 0.12.0 stored only its fields."""
+    if tried := version.tried.get(precheck.key):
+        return tried.has_passed
+    return not version.tried and precheck.fields <= version.prechecked
 
 
 def _control_for(
     version: SecretVersion,
-    key: str,
+    precheck: Precheck,
     versions: Sequence[SecretVersion],
-    in_use: Sequence[SecretVersion],
+    needed: Sequence[SecretVersion],
 ) -> SecretVersion | None:
     """Return the version to try if ``version`` is refused.
 
     One that is out of use may be revoked, and its refusal would be the second in a row. That risk
     is taken only for a value that has no other control, because it has never passed.
     """
-    result = version.tried.get(key)
-    others = [v for v in in_use if v in versions]
-    if not (result and result.has_passed):
+    others = [v for v in needed if v in versions]
+    if not was_accepted(version, precheck):
         others += versions
-    usable = (v for v in others if v is not version and not v.identity.is_hand_made)
-    return next((v for v in usable if not (_fails(v, key) or v.deletion)), None)
+    usable = (v for v in others if v is not version and not v.deletion)
+    return next((v for v in usable if not _fails(v, precheck.key)), None)
 
 
 def _fails(version: SecretVersion, key: str) -> bool:

@@ -34,7 +34,7 @@ class _Account:
     Attributes:
         is_refused: Whether the latest was refused; None before the first.
         occasions: The writes and commands that have had their login since the latest good one.
-        refusals: The answer to each value that was refused, by its digest.
+        refusals: The answer to each value that was refused since then, by its digest.
     """
 
     lock: threading.Lock = field(default_factory=threading.Lock)
@@ -93,10 +93,15 @@ class PrecheckRunner:
 
         return self.runner.start((precheck.host, precheck.port), run, MAX_SECONDS, without_result)
 
-    def forget_good_logins(self) -> None:
+    def forget_accounts(self) -> None:
         """Let the stored results count again, since another leader may have logged in."""
-        for account in tuple(self._accounts.values()):
-            account.is_refused = account.is_refused or None
+        self._accounts = {}
+
+    def assume_login(self, precheck: Precheck, values: Values, *, is_refused: bool) -> None:
+        """Take a stored result for an account's latest login, unless a later one is known."""
+        account = self.account_of(precheck, values)
+        if account.is_refused is None:
+            account.is_refused = is_refused
 
     def account_of(self, precheck: Precheck, values: Values) -> _Account:
         """Return the account that some values log in to."""
@@ -111,11 +116,14 @@ class Permit:
     Attributes:
         occasion: Stands for the write or the command that asks for it; None if nobody has.
         was_refused: Whether a stored result says that the account's latest login was refused.
+        takes_known_refusal: Whether the value's latest refusal counts if no login may be made.
+            That suits a report on the value in use, and no verdict that is final.
     """
 
     values: Values = field(repr=False)
     occasion: Hashable | None
     was_refused: bool
+    takes_known_refusal: bool = False
 
 
 class _Session:
@@ -125,11 +133,12 @@ class _Session:
         self._runner = runner
         self._permit = permit
         self._entered: list[_Account] = []
+        self._refusing: list[_Account] = []
         self._was_stopped = False
 
     @property
     def may_lock(self) -> bool:
-        return self._was_stopped or any(account.is_refused for account in self._entered)
+        return self._was_stopped or any(account.is_refused for account in self._refusing)
 
     def attempt(self, precheck: Precheck, values: Values) -> PrecheckFailure | None:
         account = self._runner.account_of(precheck, values)
@@ -137,22 +146,24 @@ class _Session:
         digest = self._runner.digest_of(replace(precheck, database=""), values)
         if any(account is each for each in self._entered):
             # A control is expected to pass, and to reset the server's count of failures.
-            if account.is_refused and digest in account.refusals:
+            if digest in account.refusals:
                 return account.refusals[digest]
         elif self._may_enter(account):
             self._entered.append(account)
         else:
             self._was_stopped = True
             message = f"{precheck} was not asked, since a further refusal may lock the account"
-            return account.refusals.get(digest) or PrecheckFailure(message, is_refusal=False)
+            known = account.refusals.get(digest) if self._permit.takes_known_refusal else None
+            return known or PrecheckFailure(message, is_refusal=False)
 
         failure = prechecks.try_value(precheck, values)
         if failure is None:
             account.is_refused = False
             account.occasions.clear()
-            account.refusals.pop(digest, None)
+            account.refusals.clear()
         elif failure.says_no and not failure.is_unsent:
             account.is_refused = True
+            self._refusing.append(account)
             account.occasions.add(self._permit.occasion)
             if failure.is_refusal:
                 account.refusals[digest] = failure

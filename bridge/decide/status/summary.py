@@ -68,7 +68,7 @@ def assemble_plan(
     """Combine all parts of a cycle's decision into its plan, with a condition for each secret."""
     wanted = decision.chains
     targets = versions.targets
-    decision = _reports_of_tries(targets, context) + decision
+    decision = _reports_of_tries(targets, decision, context) + decision
     ages = {
         target.secret.name: age
         for target in targets
@@ -140,10 +140,18 @@ def assemble_plan(
     )
 
 
-def _reports_of_tries(targets: Iterable[SecretTarget], context: Context) -> Decision:
-    tried = [target.all_versions for target in targets if target.secret.prechecks]
-    holds = (hold_for_refused_value(versions, context.swarm) for versions in tried)
-    warnings = (warning_of_untested_value(versions, context.swarm) for versions in tried)
+def _reports_of_tries(
+    targets: Iterable[SecretTarget], decision: Decision, context: Context
+) -> Decision:
+    tried = [target for target in targets if target.secret.prechecks]
+    held = {hold.secret for hold in decision.holds if not hold.waits} if tried else set()
+    holds, warnings = [], []
+    for target in tried:
+        versions, is_rolling = target.all_versions, held.isdisjoint(("", target.secret.name))
+        is_mirroring = is_rolling and bool(target.create or target.hold)
+        if not is_mirroring:
+            holds.append(hold_for_refused_value(versions, context.swarm, is_rolling=is_rolling))
+        warnings.append(warning_of_untested_value(versions, context.swarm))
     return Decision(holds=tuple(filter(None, holds)), notices=tuple(filter(None, warnings)))
 
 

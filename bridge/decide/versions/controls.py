@@ -60,6 +60,7 @@ def try_value_in_use(
     attempt: Attempt,
     *,
     has_passed: bool,
+    was_accepted: bool,
     confirm: Attempt | None,
 ) -> Tried:
     """Return the result of a mirrored value that services have, or are about to get.
@@ -67,6 +68,7 @@ def try_value_in_use(
     Args:
         other: Another version that is expected to pass, if any.
         has_passed: Whether the server has accepted this value, and refused a spoilt copy.
+        was_accepted: Whether it has accepted the value, perhaps without that control.
         confirm: Repeats a try after a pause, since a server may be reloading; None if a second
             refusal could lock the account.
     """
@@ -79,7 +81,7 @@ def try_value_in_use(
         return result_of(failure)
     is_comparable = other is not None and differs(precheck, values, other)
     has_control = other is not None and is_comparable and attempt(precheck, other) is None
-    result = TryResult.REFUSED if has_passed or has_control else TryResult.FAILED
+    result = TryResult.REFUSED if was_accepted or has_control else TryResult.FAILED
     return Tried(result=result, message=failure.message, has_control=has_control)
 
 
@@ -107,6 +109,11 @@ def try_former_value(precheck: Precheck, former: Values, in_use: Values, attempt
         message = f"the value in use does not pass: {control.message}"
         return Tried(result=TryResult.NO_ANSWER, message=message)
     failure = attempt(precheck, former)
+    # Of two keys, one may be revoked, and the other still work.
+    changed = list(_changed_secret_fields(precheck, former, in_use))
+    for name in changed if changed[1:] else ():
+        if failure and failure.says_no:
+            failure = attempt(precheck, {**in_use, name: former.get(name, "")})
     if failure is None:
         return Tried(result=TryResult.STILL_WORKS, message=str(precheck))
     if failure.is_unsent or not failure.says_no:
@@ -137,14 +144,15 @@ def result_after(before: Tried | None, found: Tried, now: float, *, is_dated: bo
     """
     if before is None:
         return replace(found, at=now)
-    is_silent = found.result == TryResult.NO_ANSWER
-    is_final = before.result == TryResult.DEAD and found.fails
-    if is_final or (is_silent and (before.fails or before.result == TryResult.STILL_WORKS)):
+    if found.result == TryResult.NO_ANSWER and (
+        before.fails or before.result == TryResult.STILL_WORKS
+    ):
+        return replace(before, may_lock=before.may_lock or found.may_lock)
+    if before.result == TryResult.DEAD and found.fails:
         return replace(before, may_lock=found.may_lock)
-    if before.is_refused and found.fails:
+    if before.is_refused and found.result in (TryResult.REFUSED, TryResult.FAILED):
         has_control = before.has_control or found.has_control
-        result = found.result if found.is_refused else before.result
-        found = replace(found, result=result, has_control=has_control)
+        found = replace(found, result=TryResult.REFUSED, has_control=has_control)
     found = replace(found, has_passed=before.has_passed or found.has_passed)
     if found.result != before.result or is_dated:
         return replace(found, at=now)
@@ -172,7 +180,7 @@ def differs(precheck: Precheck, values: Mapping[str, object], other: Mapping[str
 def _failure_of_spoilt_copies(
     precheck: Precheck, new: Values, in_use: Values | None, attempt: Attempt
 ) -> PrecheckFailure | None:
-    for name in _fields_to_spoil(precheck, new, in_use):
+    for name in _changed_secret_fields(precheck, new, in_use):
         control = attempt(precheck, spoilt_copy(precheck, new, name))
         if control is None:
             message = f"{precheck} accepts a wrong {name} too, so it tests nothing"
@@ -184,9 +192,9 @@ def _failure_of_spoilt_copies(
     return None
 
 
-def _fields_to_spoil(precheck: Precheck, new: Values, in_use: Values | None) -> Iterator[str]:
+def _changed_secret_fields(precheck: Precheck, new: Values, in_use: Values | None) -> Iterator[str]:
     """Yield the secret fields that have changed; all of them if only a user has."""
     names = sorted(precheck.fields - {precheck.user_field})
-    secret = [name for name in names if not is_user_or_host(name, new[name])] or names
-    changed = [name for name in secret if in_use is None or in_use.get(name) != new[name]]
+    secret = [name for name in names if not is_user_or_host(name, new.get(name, ""))] or names
+    changed = [name for name in secret if in_use is None or in_use.get(name) != new.get(name)]
     yield from changed or secret

@@ -67,9 +67,16 @@ def is_refused_alone(version: SecretVersion, newest: SecretVersion) -> bool:
     return False
 
 
-def hold_for_refused_value(versions: Sequence[SecretVersion], swarm: SwarmView) -> Hold | None:
-    """Return a report if a precheck refuses a value in use. It restarts and rolls back nothing."""
-    for version in _tried_versions_in_use(versions, swarm):
+def hold_for_refused_value(
+    versions: Sequence[SecretVersion], swarm: SwarmView, *, is_rolling: bool
+) -> Hold | None:
+    """Return a report if a precheck refuses a value in use. It restarts and rolls back nothing.
+
+    Args:
+        is_rolling: Whether nothing holds up the newest version. A server with one password for its
+            user refuses the former one in each rotation, which is no cause for an alarm.
+    """
+    for version in _tried_versions_in_use(versions, swarm)[: 1 if is_rolling else None]:
         if tried := next((each for each in version.tried.values() if each.is_refused), None):
             return Hold(
                 secret=version.secret,

@@ -41,7 +41,7 @@ class PrecheckTries:
             takes that back.
         at: The time of the latest try, seconds since the epoch.
         may_lock: Whether no good login has followed a refused one, so that it takes a `retry`.
-        is_answered: Whether a server has said no in the latest try, whoever is at fault.
+        is_answered: Whether a server has said no, whoever is at fault.
     """
 
     digest: str

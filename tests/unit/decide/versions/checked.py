@@ -66,9 +66,9 @@ def serving():
 class Checked(Operated):
     """``api`` has the password ``pw`` of the path ``db``, and perhaps further secrets."""
 
-    def __init__(self, *more, first="p1", content=None, precheck=PRECHECK, **paths):
+    def __init__(self, *more, first="p1", content=None, precheck=PRECHECK, share=tuple, **paths):
         secret = replace(entry("pw", "db", **(content or {})), prechecks=(precheck,))
-        super().__init__(secret, *more, db={"pw": first, "user": "u1"}, **paths)
+        super().__init__(*share([secret, *more]), db={"pw": first, "user": "u1"}, **paths)
 
     def settle(self):
         self.seconds_pass(30, rest=6)
