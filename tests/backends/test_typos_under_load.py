@@ -231,7 +231,7 @@ class Shop:
 
     def former_works(self, version):
         former = self.lab.status(code=None)["key"]["former"]
-        return {each["works"] for each in former if each["version"] == version}
+        return {n["works"] for n in former if (n["version"], n["field"]) == (version, "password")}
 
     def rotate_past_a_typo(self, load):
         lab, new, before = self.lab, self._new_login(), self.task_ids()
