@@ -168,28 +168,35 @@ _CLEAR_TEXT, _SCRAM = 3, 10
 """The codes with which PostgreSQL asks for a method."""
 
 
+class _LikeLibpq:
+    """Mixed into the driver's connection, which is imported only for a login."""
+
+    precheck: Precheck
+    login: Login
+
+    def handle_AUTHENTICATION_REQUEST(self: Any, data: bytes, context: Any) -> None:  # noqa: N802
+        method = int.from_bytes(data[:4])
+        if method == _CLEAR_TEXT and self.precheck.tls != Tls.DISABLE and not self.channel_binding:
+            _refuse_clear_text()
+        if method == _SCRAM:
+            # The driver would fail on a line break. The server ignores SCRAM's user.
+            self.user = self.password = b"-"
+        pg8000.native.Connection.handle_AUTHENTICATION_REQUEST(self, data, context)
+        if method == _SCRAM:
+            self.auth.password = _prepared_for_scram(self.login.password)
+
+    def handle_ERROR_RESPONSE(self, data: bytes, context: Any) -> None:  # noqa: N802
+        # After a fatal error the driver would read on, and report only the closed connection.
+        pg8000.native.Connection.handle_ERROR_RESPONSE(self, data, context)
+        raise _error_of_postgresql(context.error.args[0], self.login.user)
+
+
 def _log_in_to_postgresql(precheck: Precheck, login: Login) -> None:
     """Log in to PostgreSQL; raise ``LoginError`` with its error if that fails."""
-
-    class Connection(pg8000.native.Connection):  # type: ignore[misc]
-        def handle_AUTHENTICATION_REQUEST(self, data: bytes, context: Any) -> None:  # noqa: N802
-            method = int.from_bytes(data[:4])
-            if method == _CLEAR_TEXT and precheck.tls != Tls.DISABLE and not self.channel_binding:
-                _refuse_clear_text()
-            if method == _SCRAM:
-                # The driver would fail on a line break. The server ignores SCRAM's user.
-                self.user = self.password = b"-"
-            super().handle_AUTHENTICATION_REQUEST(data, context)
-            if method == _SCRAM:
-                self.auth.password = _prepared_for_scram(login.password)
-
-        def handle_ERROR_RESPONSE(self, data: bytes, context: Any) -> None:  # noqa: N802
-            # After a fatal error the driver would read on, and report only the closed connection.
-            super().handle_ERROR_RESPONSE(data, context)
-            raise _error_of_postgresql(context.error.args[0], login.user)
-
+    bases = _LikeLibpq, pg8000.native.Connection
+    connect = type("Connection", bases, {"precheck": precheck, "login": login})
     try:
-        connection = Connection(
+        connection = connect(
             login.user,
             password=login.password,
             host=precheck.host,
@@ -337,15 +344,7 @@ _REDIS_BUSY = ("BUSY", "CLUSTERDOWN", "LOADING", "MASTERDOWN", "OOM", "TRYAGAIN"
 
 def _log_in_to_redis(precheck: Precheck, login: Login) -> None:
     """Log in to Redis or Valkey. No command follows, since the user may be allowed only a few."""
-    context = _required_tls(precheck)
-
-    class Connection(redis.Connection):
-        def _connect(self) -> Any:
-            # The driver's own context refuses some CAs, and trusts the system's beside `ca_file`.
-            plain = super()._connect()  # type: ignore[no-untyped-call]
-            return context.wrap_socket(plain, server_hostname=precheck.host) if context else plain
-
-    connection: Any = Connection(  # type: ignore[no-untyped-call]
+    connection: Any = redis.Connection(  # type: ignore[no-untyped-call]
         host=precheck.host,
         port=precheck.port,
         db=int(precheck.database or 0),
@@ -355,6 +354,10 @@ def _log_in_to_redis(precheck: Precheck, login: Login) -> None:
         protocol=2,
         driver_info=None,
     )
+    if context := _required_tls(precheck):
+        # The driver's own context refuses some CAs, and trusts the system's beside `ca_file`.
+        plain = connection._connect  # noqa: SLF001
+        connection._connect = lambda: context.wrap_socket(plain(), server_hostname=precheck.host)  # noqa: SLF001
     try:
         connection.connect()
     except redis.RedisError as error:
