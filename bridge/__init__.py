@@ -1,6 +1,6 @@
 """Rotates Docker Swarm secrets from HashiCorp Vault or OpenBao."""
 
-__version__ = "0.12.0"
+__version__ = "0.13.0"
 """The one source of the number. The package's metadata and the image's tag are read from here."""
 
 LEAST_ENGINE_API = "1.41"

@@ -75,7 +75,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     },
     "deploy": {
         "Apply an edit of the configuration": "vault-bridge deploy",
-        "Update the bridge": "vault-bridge deploy --image vault-swarm-bridge:0.12.0",
+        "Update the bridge": "vault-bridge deploy --image vault-swarm-bridge:0.13.0",
     },
     "run": {
         "Run in a terminal, and show each service that is rolled": "vault-bridge run",
