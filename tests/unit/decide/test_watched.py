@@ -8,53 +8,34 @@ import pytest
 from bridge.decide.status.answer import former_values_of
 from bridge.model.configuration.desired import Format
 from bridge.model.configuration.notification import Topic
-from bridge.model.configuration.probe import Engine
 from bridge.model.content.payload import Concealed
 from bridge.model.cycle.plan import CycleReport
-from bridge.model.reasons import Reason, State
+from bridge.model.reasons import Reason
 from bridge.model.versions.former_value import Answer
-from bridge.report.next_step import next_step
 from bridge.report.notifications.problems import problems_of
-from bridge.report.revocation import revocation_lines
 from bridge.report.status.exits import exit_code
 from tests.model.harness.operated import entry
 from tests.support.fakes import POISON
 from tests.support.fakes.store import secrets_of
-from tests.unit.decide.versions.checked import PRECHECK, SPOILT, Checked, serving
-
-LOGIN = replace(PRECHECK, every=300.0)
-API = replace(LOGIN, engine=Engine.HTTP, url="https://api/me")
-DAY = 86400
+from tests.unit.decide.versions.checked import SPOILT, serving
+from tests.unit.decide.watched_bench import (
+    API,
+    DAY,
+    DOUBTFUL,
+    FINE,
+    LOGIN,
+    REFUSED,
+    later,
+    said,
+    shown,
+    watched,
+)
 
 
 @pytest.fixture
 def server():
     with serving() as server:
         yield server
-
-
-def watched(precheck=LOGIN, *more, **settings):
-    bench = Checked(*more, precheck=precheck, **settings)
-    bench.settle()
-    return bench
-
-
-def later(bench, seconds):
-    bench.clock.now += seconds
-    bench.seconds_pass(6)
-
-
-def said(bench):
-    return " ".join([*revocation_lines(bench.plan.conditions), next_step(bench.condition("pw"))])
-
-
-def shown(bench, name="pw"):
-    return bench.condition(name).state, bench.condition(name).reason
-
-
-REFUSED = State.DEGRADED, Reason.CREDENTIAL_ENDED
-FINE = State.SYNCED, Reason.UP_TO_DATE
-DOUBTFUL = State.SYNCED, Reason.PRECHECK_FAILED
 
 
 def test_the_value_in_use_is_tried_every_five_minutes_without_a_write(server):

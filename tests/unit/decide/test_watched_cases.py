@@ -7,7 +7,6 @@ from unittest.mock import patch
 
 import pytest
 
-from bridge.decide.inputs.shared_prechecks import with_shared_prechecks
 from bridge.errors import SwarmRefused
 from bridge.model.configuration.desired import Format
 from bridge.model.configuration.probe import PrecheckFailure
@@ -19,8 +18,18 @@ from tests.model.harness.operated import Operated, entry
 from tests.model.harness.providers import answered_by
 from tests.support.commands import run_command
 from tests.support.fakes import POISON
-from tests.unit.decide.test_watched import API, DAY, FINE, LOGIN, REFUSED, later, said, shown
-from tests.unit.decide.versions.checked import SPOILT, Checked, serving
+from tests.unit.decide.versions.checked import SPOILT, serving
+from tests.unit.decide.watched_bench import (
+    API,
+    DAY,
+    FINE,
+    LOGIN,
+    REFUSED,
+    later,
+    said,
+    shown,
+    watched,
+)
 
 USERS = replace(LOGIN, user_field="user")
 FIELD_LOGIN = replace(LOGIN, user_field="USER", password_field="DB")
@@ -56,12 +65,6 @@ def server():
     server = Accounts()
     with answered_by(server.try_value), patch("bridge.model.logins._spoilt", lambda _: SPOILT):
         yield server
-
-
-def watched(precheck=LOGIN, *more, **settings):
-    bench = Checked(*more, precheck=precheck, share=with_shared_prechecks, **settings)
-    bench.settle()
-    return bench
 
 
 def just_after_a_try(bench):
