@@ -69,7 +69,7 @@ def test_help_imports_nothing_that_reads_stored_data() -> None:
 
 def test_status_imports_no_sdk_of_vault_and_no_log(config: str) -> None:
     imported = imported_by("-c", config, "status", "--json")
-    assert {"docker", "pydantic"} <= imported
+    assert {"requests", "pydantic"} <= imported
     assert imported & {"hvac", "jinja2", "structlog", "asyncio"} == set()
 
 
@@ -110,7 +110,7 @@ def test_sync_imports_nothing_for_plans_and_no_library_of_an_unused_feature(conf
 
 
 def test_plan_imports_the_sdks(config: str) -> None:
-    assert imported_by("-c", config, "plan") >= _SDKS
+    assert imported_by("-c", config, "plan") >= _SDKS - {"docker"}  # only `deploy` needs that
 
 
 _CONFIGURE_SINKS = """\
