@@ -39,7 +39,7 @@ _TELL_OPERATORS = "tell the swarm's operators, who find the next steps in `vault
 _TEST_IT_YOURSELF = "test the new value yourself, and wait again with `--assume-tested`"
 _WAYS_TO_TEST: tuple[str, ...] = (
     _TEST_IT_YOURSELF,
-    f"for the next rotation, {ASK_OPERATORS} give the secret a `precheck`",
+    f"for the next rotation, {ASK_OPERATORS} give the secret a `precheck` that tests this",
 )
 _UNDER_WAY = (WaitResult.ROLLING, WaitResult.UNCONFIRMED)
 

@@ -158,7 +158,9 @@ def _futile_commands(target: SecretTarget, swarm: SwarmView) -> Iterator[Request
 def _has_something_to_retry(target: SecretTarget, swarm: SwarmView) -> bool:
     if retry_moves_a_service(target.versions, swarm) or failed_precheck(target.secret.name, swarm):
         return True
-    return any(tried.fails for tried in results_in_use(target.versions, swarm))
+    results = results_in_use(target.versions, swarm)
+    request = swarm.operator_requests.get(target.secret.name)
+    return any(tried.fails for tried in results) or bool(results and request and request.refused)
 
 
 def _newest_version_in_use(

@@ -111,9 +111,7 @@ def describe_retry(name: str, versions: Sequence[SecretVersion], swarm: SwarmVie
         return f"What failed of {name} will be retried."
     newest = next(filter(_is_usable_after_retry, versions), None)
     if any(version.tried for version in versions):
-        return (
-            f"The values of {name} will be tried. `vault-bridge status {name}` shows the results."
-        )
+        return f"The values of {name} will be tried, and its status will have the results."
     if newest is None or not any(map(_has_failure_to_retry, versions)):
         return ""
     return (

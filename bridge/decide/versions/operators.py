@@ -248,8 +248,10 @@ def _advice_for_refused_request(target: SecretTarget, request: OperatorRequest) 
         case RequestCommand.ROLLBACK:
             steps = USUAL_STEPS[Reason.NO_WAY_BACK]
             version = requested_rollback_target(target.versions, request)
-            is_refused = version is not None and target.facts_of(version).is_refused
-            if version and version.id not in target.retired_ids and not is_refused:
+            if version and target.facts_of(version).is_refused:
+                stay = Step("end this report", Command("retry"), when="the services work")
+                return stay, *steps
+            if version and version.id not in target.retired_ids:
                 steps += (rollback_to_withheld_step(version.docker_name),)
             return steps
         case RequestCommand.RESYNC:
