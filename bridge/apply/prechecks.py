@@ -13,7 +13,11 @@ from bridge.apply.damage import Fields
 from bridge.apply.version_reader import ReadVersion, read_kv_fields
 from bridge.decide.context import Context
 from bridge.decide.versions.controls import Attempt, differs, result_of, try_with_controls
-from bridge.decide.versions.presented import fields_for_which_pass_counts, values_as_delivered
+from bridge.decide.versions.presented import (
+    fields_for_which_pass_counts,
+    values_as_delivered,
+    values_of_version,
+)
 from bridge.decide.versions.try_results import labels_of_results
 from bridge.errors import VaultRefused
 from bridge.model.configuration.desired import DesiredSecret
@@ -176,8 +180,9 @@ def _holds(failure: PrecheckFailure, due: DuePrechecks) -> bool:
 def _values_that_worked(
     worked: SecretVersion | None, secret: DesiredSecret, context: Context, read: ReadVersion
 ) -> Values | None:
-    fields = read_kv_fields(worked, read) if worked else None
-    return values_as_delivered(fields, secret, context.desired) if fields else None
+    if worked is None or not (fields := read_kv_fields(worked, read)):
+        return None
+    return values_of_version(fields, worked.prechecked, secret, context.desired)
 
 
 def _equal_fields(fields: Fields, former: Fields | None) -> set[str]:

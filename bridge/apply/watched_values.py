@@ -17,13 +17,14 @@ from bridge.decide.context import Context, backoff_of
 from bridge.decide.next_cycle.remember import MAX_PRECHECK_POLL
 from bridge.decide.versions.controls import (
     Attempt,
+    differs,
     result_after,
     result_of,
     try_former_value,
     try_issued_credential,
     try_value_in_use,
 )
-from bridge.decide.versions.presented import values_as_delivered
+from bridge.decide.versions.presented import values_as_delivered, values_of_version
 from bridge.decide.versions.try_results import label_write_for, version_that_worked
 from bridge.decide.watched import (
     LONG_INTERVAL,
@@ -303,8 +304,9 @@ def _fields_of(writes: Writes, read: ReadVersion) -> Mapping[str, object] | None
 def _values_of(
     writes: Writes | None, secret: DesiredSecret, context: Context, read: ReadVersion
 ) -> Values | None:
-    fields = _fields_of(writes, read) if writes else None
-    return values_as_delivered(fields, secret, context.desired) if fields else None
+    if writes is None or not (fields := _fields_of(writes, read)):
+        return None
+    return values_of_version(fields, writes.tested, secret, context.desired)
 
 
 def _fields_that_a_pass_tests(
@@ -317,6 +319,9 @@ def _fields_that_a_pass_tests(
     fields = _fields_of(watched.writes, read)
     if fields is None or version.shape not in ("", secret.content.shape):
         return frozenset()
+    sent = values_of_version(fields, watched.writes.tested, secret, context.desired)
+    if differs(watched.precheck, sent, values_as_delivered(fields, secret, context.desired)):
+        return frozenset()  # tasks may keep the newline
     versions = context.swarm.versions_of(context.instance, secret.name)
     worked = version_that_worked(v for v in versions if v.order < version.order)
     return tested_fields([watched.precheck], fields, secret, worked, context, read)

@@ -58,10 +58,12 @@ class Writes:
     """Where Vault has the fields that tasks present together with a version.
 
     Attributes:
+        tested: The fields that a precheck has tested.
         later: The fields of `files: all` that a later write has changed, each with that write.
     """
 
     own: Identity
+    tested: frozenset[str] = frozenset()
     later: tuple[tuple[str, Identity], ...] = ()
 
 
@@ -335,7 +337,7 @@ def _writes_of(
 ) -> Writes:
     """A field of `files: all` gets no version from a write that only changes its siblings."""
     if not version.field_of:
-        return Writes(version.identity)
+        return Writes(version.identity, version.prechecked)
     later = []
     for field in sorted(precheck.fields - {version.field_name}):
         sibling = _sibling_of(version, f"{version.field_of}_{field}", awaited, context)
@@ -345,12 +347,16 @@ def _writes_of(
     source, vault = version.identity.source, context.vault
     document = vault.result_for(source)
     if not isinstance(document, KvDocument):
-        return Writes(version.identity, tuple(later))
+        return Writes(version.identity, version.prechecked, tuple(later))
     versions = context.swarm.versions_of(context.instance, version.secret)
     readable = source.versions(document, vault.as_of)
     repeats = filter(readable.__contains__, writes_with_value(version, versions, document))
     own = min(repeats, key=lambda write: write.order, default=version.identity)
-    return Writes(own, tuple((field, write) for field, write in later if write.order > own.order))
+    return Writes(
+        own,
+        version.prechecked,
+        tuple((field, write) for field, write in later if write.order > own.order),
+    )
 
 
 def _sibling_of(

@@ -77,8 +77,8 @@ def try_value_in_use(
         failure = confirm(precheck, values)
     if failure is None and not has_passed:
         failure = _failure_of_spoilt_copies(precheck, values, None, attempt)
-    if failure is None or not failure.says_no:
-        return result_of(failure)
+    if failure is None or failure.is_unsent or not failure.says_no:
+        return result_of(failure)  # tasks may present what the bridge cannot send
     is_comparable = other is not None and differs(precheck, values, other)
     has_control = other is not None and is_comparable and attempt(precheck, other) is None
     result = TryResult.REFUSED if was_accepted or has_control else TryResult.FAILED

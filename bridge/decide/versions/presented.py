@@ -37,6 +37,18 @@ def values_as_delivered(fields: Fields, secret: DesiredSecret, desired: Desired)
     return values
 
 
+def values_of_version(
+    fields: Fields, tested: Collection[str], secret: DesiredSecret, desired: Desired
+) -> dict[str, str]:
+    """Return the values of a mirrored version as its server knows them.
+
+    A value that was made by `echo` ends with a newline, which its tasks remove. So that is kept
+    only in the fields that were ``tested`` with it.
+    """
+    values = values_as_delivered(fields, secret, desired)
+    return {name: text if name in tested else text.rstrip("\r\n") for name, text in values.items()}
+
+
 def fields_for_which_pass_counts(
     passed: Collection[str],
     fields: Fields,

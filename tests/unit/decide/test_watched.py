@@ -287,3 +287,23 @@ def test_one_command_serves_the_entries_that_share_a_precheck(server):
     bench.run("approve pw")
     bench.settle()
     assert all("p2" in value for value in bench.values)
+
+
+def test_a_key_that_was_moved_in_with_a_newline_is_tried_without_it(server):
+    bench = watched(API, first="p1\n")
+    assert (shown(bench), bench.is_tested) == (FINE, False)
+    bench.rotate("db", pw="p2")
+    bench.settle()
+    assert ("still works" in said(bench), "p1\n" in server.logins) == (True, False)
+
+
+def test_retry_ends_the_report_of_a_refused_rollback(server):
+    bench = watched()
+    bench.rotate("db", pw="p2")
+    server.revoked = {"p1"}
+    bench.run("rollback pw")
+    bench.settle()
+    assert "`vault-bridge retry pw`" in bench.advice("pw")
+    bench.run("retry pw")
+    bench.settle()
+    assert (shown(bench), exit_code(bench.plan)) == (FINE, 0)
