@@ -97,7 +97,7 @@ class Prechecker:
         secret = next(each for each in entries if each.name == action.secret)
         unchanged = _unchanged_fields(due, fields, action.content.shape, read)
         values = values_as_delivered(fields, secret, context.desired)
-        in_use = _values_that_worked(due.worked, secret, context, read)
+        in_use = _values_of(due.control, secret, context, read)
         tries = {
             precheck: self._shared_or_new_try(action, due, precheck, values, in_use)
             for precheck in due.prechecks
@@ -130,7 +130,7 @@ class Prechecker:
         digest = self._runner.digest_of(precheck, values)
         key = action.identity, digest
         if key not in self._tries or action.secret in self._tries[key].answered:
-            control = due.worked.tried.get(precheck.key) if due.worked else None
+            control = due.control.tried.get(precheck.key) if due.control else None
             experiment = partial(_experiment, precheck, values, in_use, control)
             permit = _permit(action, due, values)
             attempt = self._runner.start(precheck, experiment, lambda failure: failure, permit)
@@ -177,7 +177,7 @@ def _holds(failure: PrecheckFailure, due: DuePrechecks) -> bool:
     return failure.is_refusal or not (due.is_approved if failure.may_lock else due.may_go_untested)
 
 
-def _values_that_worked(
+def _values_of(
     worked: SecretVersion | None, secret: DesiredSecret, context: Context, read: ReadVersion
 ) -> Values | None:
     if worked is None or not (fields := read_kv_fields(worked, read)):
@@ -236,7 +236,7 @@ def tested_fields(
     """Return the fields of a write that count as tested once some prechecks have passed."""
     desired = context.desired
     values = values_as_delivered(fields, secret, desired)
-    in_use = _values_that_worked(worked, secret, context, read)
+    in_use = _values_of(worked, secret, context, read)
     sent = {name for precheck in passed for name in fields_tested(precheck, values, in_use)}
     read_version = partial(read_kv_fields, read=read)
     return frozenset(

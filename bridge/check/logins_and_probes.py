@@ -15,7 +15,7 @@ from operator import attrgetter
 from bridge.apply.version_reader import ReadVersion
 from bridge.decide.inputs.resolve import resolve_to_whole_paths
 from bridge.decide.versions.controls import try_with_controls
-from bridge.decide.versions.presented import values_as_delivered
+from bridge.decide.versions.presented import values_of_version
 from bridge.errors import Exit, VaultError
 from bridge.model.configuration.desired import Desired, DesiredSecret
 from bridge.model.configuration.probe import (
@@ -135,12 +135,14 @@ def _value_in_use(
         if version.identity.source == secret.source
         and not (version.is_quarantined_for_all or version.identity.is_hand_made)
     ]
-    identity = max((v.identity for v in mirrored), key=attrgetter("order"), default=current)
+    newest = max(mirrored, key=attrgetter("order"), default=None)
+    identity = newest.identity if newest else current
     if not isinstance(identity, Identity) or (fields := read(identity)) is None:
         return None
+    tested = newest.prechecked if newest else ()
     return _Value(
         name=f"version {identity.version} of {secret.source}",
-        fields=values_as_delivered(fields, secret, desired),
+        fields=values_of_version(fields, tested, secret, desired),
         has_successor=isinstance(current, Identity) and current != identity,
         stored=_results_that_may_lock(secret, mirrored),
         held_refusal=_refusal_of_held_value(secret, swarm),

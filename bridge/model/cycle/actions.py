@@ -94,6 +94,12 @@ class DuePrechecks:
     may_go_untested: bool = False
     is_approved: bool = False
 
+    @property
+    def control(self) -> SecretVersion | None:
+        """The version that is expected to pass. Services may not have worked with it yet."""
+        has_passed = self.newest and any(each.has_passed for each in self.newest.tried.values())
+        return self.worked or (self.newest if has_passed else None)
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class CreateSecret:

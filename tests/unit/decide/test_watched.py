@@ -307,3 +307,10 @@ def test_retry_ends_the_report_of_a_refused_rollback(server):
     bench.run("retry pw")
     bench.settle()
     assert (shown(bench), exit_code(bench.plan)) == (FINE, 0)
+
+
+def test_a_first_version_that_has_passed_is_a_control_before_services_have_worked_on_it(server):
+    bench = watched(first=POISON)
+    bench.rotate("db", pw="typo")
+    assert "write a corrected value" in bench.run("approve pw", code=3)
+    assert server.logins[-2:] == ["typo", POISON]
