@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import re
 import secrets
 import socket
 import threading
@@ -39,6 +40,9 @@ MAX_BODY = 4 * 1024 * 1024
 """Bytes. A full state config has 1.5 MB of labels, which grow when they are escaped."""
 
 MAX_CONNECTIONS = 48
+
+_EARLIER_CLIENTS = (b"docker-sdk-python/", b"python-requests/")
+"""How the User-Agent of a bridge up to release 0.12.0 begins."""
 
 _MAX_QUOTED = 300
 """Characters of a refusal's message and path, which the client partly chooses."""
@@ -133,7 +137,8 @@ class Guard:
             return
         loop = asyncio.get_running_loop()
         with closing(GuardEngineConnection(self._engine)) as engine:
-            request = engine, scope["method"], target, content
+            client = dict(scope["headers"]).get(b"user-agent", b"")
+            request = engine, scope["method"], target, content, client
             status, result = await loop.run_in_executor(
                 self._threads, self._answer_request, *request
             )
@@ -153,7 +158,12 @@ class Guard:
                 await send({"type": "http.response.body", "body": chunk, "more_body": not is_last})
 
     def _answer_request(
-        self, engine: GuardEngineConnection, method: str, target: str, content: bytes
+        self,
+        engine: GuardEngineConnection,
+        method: str,
+        target: str,
+        content: bytes,
+        client: bytes = b"",
     ) -> tuple[int, list[bytes] | Iterator[Any]]:
         status: int
         path = shortened(target.partition("?")[0], _MAX_QUOTED)
@@ -166,6 +176,7 @@ class Guard:
         try:
             if len(content) > MAX_BODY:
                 raise GuardRefusal(GuardRule.BODY, f"the body has over {MAX_BODY} bytes")  # noqa: TRY301
+            _show_no_specs_to_earlier_releases(client, path)
             result = handle_request(
                 self.rules, engine, method, target, content, record=record, quota=self._quota
             )
@@ -223,6 +234,18 @@ class Guard:
         finally:
             hangup.cancel()
             engine.interrupt()
+
+
+def _show_no_specs_to_earlier_releases(client: bytes, path: str) -> None:
+    """Raise ``EngineError`` if a bridge up to release 0.12.0 asks for services or tasks.
+
+    It leads for a while during an upgrade. It would miss its digests of variables, and call a value
+    unused that a variable still has. It may still hand over the leadership. Later releases check
+    the guard's release themselves.
+    """
+    if client.startswith(_EARLIER_CLIENTS) and re.search("/services|/tasks", path):
+        message = f"the guard is of release {__version__}: upgrade the bridge too"
+        raise EngineError(HTTPStatus.SERVICE_UNAVAILABLE, message)
 
 
 async def _body(receive: Receive) -> bytes | None:

@@ -8,6 +8,7 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
+import docker
 import pytest
 
 from bridge.errors import SwarmUnreachable
@@ -109,3 +110,17 @@ def test_no_answer_counts_once_the_guard_is_of_another_release(lab: Lab) -> None
             swarm.nodes()
         proxy.hook = pass_through
         assert swarm.nodes()
+
+
+def test_a_bridge_that_does_not_check_the_guards_release_sees_no_specs(lab: Lab) -> None:
+    """Up to release 0.12.0, the bridge asked with Docker's SDK."""
+    guard = lab.behind_guard()
+    lab.secret("db", {})
+    lab.write_config()
+    with closing(docker.APIClient(guard.address, version="auto")) as earlier:
+        assert earlier.nodes()
+        for read in (earlier.services, earlier.tasks):
+            with pytest.raises(docker.errors.APIError, match="upgrade the bridge"):
+                read()
+    with closing(Swarm(DockerSettings(host=guard.address))) as swarm:
+        swarm.services()

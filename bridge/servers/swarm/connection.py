@@ -409,7 +409,7 @@ def _new_session_and_base_url(settings: DockerSettings) -> tuple[requests.Sessio
     else:
         base = _SOCKET_URL  # Docker's clients add a missing slash too
         adapter = SocketAdapter.for_file(f"/{settings.host.removeprefix('unix://').lstrip('/')}")
-    session = PreparedSession(base)
+    session = PreparedSession(base, [("User-Agent", f"vault-swarm-bridge/{__version__}")])
     session.mount(base, adapter)
     return session, base
 
