@@ -59,14 +59,14 @@ class Release:
         return self._lab.start(within=self._within, PYTHONPATH=self._code)
 
 
-def test_record(lab, leased_database, tmp_path_factory):
+def test_record(lab, leased_database, api, tmp_path_factory):
     commit = os.environ["RELEASE"]
     release = Release(lab, commit, tmp_path_factory.mktemp("release"))
     folder = tmp_path_factory.mktemp("recording")
 
     lab.prefix = "shop-"
     database = leased_database(services=(), default_ttl="10m").database
-    keys = json_keys(lab, database, release.run)
+    keys = json_keys(lab, database, api, release.run)
     assert keys
     (folder / "swarm.json").write_text(_swarm_objects(lab))
     (folder / "values.json").write_text(release.python(HERE / "stored.py", folder))

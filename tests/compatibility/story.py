@@ -4,14 +4,16 @@ import json
 
 from tests.integration.poison import POISON
 from tests.support.authority import Authority
+from tests.support.prechecks import HEADERS
 
 
-def json_keys(lab, database, run):
+def json_keys(lab, database, api, run):
     """Play the story, and return the keys of all JSON that was printed or written to Vault.
 
     Args:
         lab: Has the leased secret ``db``.
         database: Has the role of that secret.
+        api: The server of a precheck.
         run: Runs a command of the bridge, with further variables, and returns its output.
     """
     found = set()
@@ -21,12 +23,14 @@ def json_keys(lab, database, run):
         found.update(key.replace(lab.prefix, "shop-") for key in _keys(printed, words[0]))
 
     _configure(lab, database)
+    _configure_precheck(lab, api)
     show("plan")
     run("sync")
     _use_aliases_and_requests(lab)
     lab.vault.write(lab.mount, "pw", password="poison")
     lab.secret("refused", {})
     lab.rotate("refused", field="another")
+    api.keys = {lab.rotate("paid")}  # the provider revokes the first key
     lab.rotate("login", user="shop")  # only the password changes, so `web` is skipped
     show("rotate", lab.name("db"))
     show("sync")
@@ -64,6 +68,11 @@ def _configure(lab, database):
         lab.rotate(name)
     lab.service("api", command=POISON, replicas=1)
     lab.service("web", replicas=1)
+
+
+def _configure_precheck(lab, api):
+    lab.secret("paid", {}, precheck={"url": f"{api.url}/me", "headers": HEADERS})
+    api.keys.add(lab.rotate("paid"))
 
 
 def _grant(lab):

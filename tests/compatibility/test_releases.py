@@ -38,9 +38,9 @@ def test_nothing_that_was_offered_is_gone():
     assert sorted(released("surface.txt") - surface()) == []
 
 
-def test_every_json_key_is_still_printed_or_written_to_vault(lab, leased_database):
+def test_every_json_key_is_still_printed_or_written_to_vault(lab, leased_database, api):
     leased = leased_database(services=(), default_ttl="10m")
-    keys = json_keys(lab, leased.database, partial(lab.cli, code=None))
+    keys = json_keys(lab, leased.database, api, partial(lab.cli, code=None))
     assert sorted(released("json-keys.txt") - keys) == []
 
 
