@@ -4,26 +4,33 @@ import json
 import re
 import subprocess
 import tempfile
+import threading
 import time
-from contextlib import ExitStack, closing
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+import yaml
 
 from bridge.model.configuration.desired import Rollout
 from bridge.model.swarm.task_history import RECOVERY_PERIOD
-from tests.docs.pages import blocks, instead, sections
+from tests.docs.pages import blocks, for_a_test, instead, script_of, sections, steps
+from tests.docs.stack_edits import merge_printed_edit
 from tests.docs.stack_site import Site
 from tests.support.images import docker, import_bridge
 from tests.support.lab import ROOT, Lab
 from tests.support.logins import HEALTH, LoginLoad
+from tests.support.prechecks import HEADERS, serving_api
 from tests.support.processes import eventually
-from tests.support.swarm import IMAGE
+from tests.support.relay import Relay
+from tests.support.swarm import IMAGE, PrivateSwarm
 
 pytestmark = [pytest.mark.acceptance, pytest.mark.timeout(3600)]
 
-PREVIOUS = "4893797f"
+PREVIOUS = "9c384efc"
 """The commit of the release that is upgraded."""
 
 _WITH_HAPROXY = "e4295564"
@@ -121,26 +128,25 @@ def _image_in(commands: str) -> str:
     return image
 
 
-def _initialise_release(site: Site, commit: str, stack: str = "--guard") -> str:
-    """Follow a release's README up to its `deploy`, and return that command.
-
-    Args:
-        stack: The option of `init` that writes the stack.
-    """
+def _initialise_release(site: Site, commit: str) -> str:
+    """Follow a release's README up to its `deploy`, and return that command."""
     release = site.folder / "release"
     release.mkdir()
-    parts = ("bridge", "image", "README.md")
+    parts = ("bridge", "docs/how-to", "image", "README.md")
     archive = subprocess.check_output(["git", "archive", commit, *parts], cwd=ROOT)
     subprocess.run(["tar", "-x"], input=archive, cwd=release, check=True)
     example, installation, *_ = blocks(sections(str(release / "README.md"))["Deploy"])
     import_bridge(site.swarm, _FORMER_IMAGE, release / "bridge")
 
     site.sh(example)
-    site.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
     init, _, deploy = installation.strip().rpartition("\n")
     install = f"sh {release}/image/install.sh {_FORMER_IMAGE}"
-    init = instead(init, {"make install": install, "--guard": stack})
-    site.sh(instead(init, {" init ": " init --ca /etc/vault-bridge/ca.pem "}))
+    if commit == _WITH_HAPROXY:
+        site.sh("mkdir /etc/vault-bridge && cp $VAULT_CACERT /etc/vault-bridge/ca.pem")
+        options = "--write-stack --ca /etc/vault-bridge/ca.pem"
+        site.sh(instead(init, {"make install": install, "--guard": options}))
+    else:
+        site.sh(instead(init, {"sh image/install.sh": install}))
     site.hurry()
     return deploy
 
@@ -343,9 +349,9 @@ def _running_images(site: Site) -> set[str]:
 
 def _upgrade_command() -> str:
     _, newest, *_ = sections("CHANGELOG.md").values()
-    (steps,) = blocks(newest)
-    upgrade = re.sub(r"(make image|sh image/).*\n", "", steps)
-    assert upgrade.strip() == f"vault-bridge deploy --image {_image_in(steps)}"
+    (commands,) = blocks(newest)
+    upgrade = re.sub(r"sh image/.*\n", "", commands)
+    assert upgrade.strip() == f"vault-bridge deploy --image {_image_in(commands)}"
     return upgrade
 
 
@@ -588,7 +594,7 @@ def test_a_stack_with_haproxy_is_refused_and_goes_on_by_way_of_the_release_that_
     with ExitStack() as exit_stack:
         site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
         site.add_haproxy()
-        site.sh(_initialise_release(site, _WITH_HAPROXY, "--write-stack"))
+        site.sh(_initialise_release(site, _WITH_HAPROXY))
         new = _build_this_release(site)
 
         def installation():
@@ -605,3 +611,217 @@ def test_a_stack_with_haproxy_is_refused_and_goes_on_by_way_of_the_release_that_
         site.sh(_upgrade_command())
         eventually(lambda: _running_images(site) == {new})
         site.sh("vault-bridge sync db_password")
+
+
+_STORE = """\
+version: "3.8"
+services:
+  web:
+    <<: &idle
+      image: busybox:local
+      command: sleep 1d
+      stop_signal: KILL
+      deploy: {{endpoint_mode: dnsrr, update_config: {{monitor: 1s}}}}
+    environment:
+      DATABASE_URL: postgresql://shop_app:Login-0001@{database}/postgres
+      API_KEY: Pay-key-0001
+  backup:
+    <<: *idle
+    secrets: [store_login_v2]
+secrets:
+  store_login_v2: {{external: true}}
+"""
+
+_BEFORE_THE_MOVE = f"""\
+psql -c "CREATE ROLE shop_app LOGIN PASSWORD 'Login-0001'" postgres
+printf Login-0001 | docker secret create store_login_v2 -
+docker stack deploy --resolve-image never -c store.yml store
+{_CREATE} --update-monitor 1s --name report --env PAY_KEY=Pay-key-0001 {IMAGE} sleep 1d
+vault kv put secret/store/env MAIL=Mail-key-0001 SMS=Sms-key-0001
+"""
+"""`report` is outside the stack, and keeps the API key in its variable."""
+
+_MAILER = f"""\
+vault-bridge sync store_env
+{_CREATE} --update-monitor 1s --name mailer --secret store_env_MAIL --secret store_env_SMS \\
+  {IMAGE} sleep 1d
+"""
+
+
+class Store:
+    """A swarm with the README's stack, and a second one that moves in under the former release."""
+
+    def __init__(self, site: Site) -> None:
+        self.site = site
+        self.file = site.manager.home / "store.yml"
+        self.provider = site.exit_stack.enter_context(serving_api())
+        self.provider.keys |= {"Pay-key-0001", "Pay-key-0002"}
+        self.api = self._address_in_the_swarm(self.provider.server_port)
+        self.database = self._address_in_the_swarm(site.postgres.port)
+
+    def _address_in_the_swarm(self, port: int) -> str:
+        relay = Relay(self.site.nodes.namespace("m1"), PrivateSwarm.ADDRESS, port)
+        self.site.exit_stack.enter_context(closing(relay))
+        return f"{PrivateSwarm.ADDRESS}:{port}"
+
+    def follow_the_readme(self) -> None:
+        deploy = _initialise_release(self.site, PREVIOUS)
+        self.site.manager.edit("bridge.yaml", "# at_rest: 30s", "at_rest: 1s")
+        self.site.manager.edit("bridge.yaml", "\nrollout:\n", "\nrollout:\n  bake: 1s\n")
+        *_, shop, rotate = blocks(sections(str(self.site.folder / "release/README.md"))["Deploy"])
+        self.site.sh(deploy + "\n" + for_a_test(shop + rotate))
+        self.site.wait_for("db_password")
+
+    def move_in(self) -> None:
+        site, page = self.site, str(self.site.folder / "release/docs/how-to/from-hand-rotation.md")
+        convert, copy, adopt, *_ = steps(page)
+        self.file.write_text(_STORE.format(database=self.database))
+        site.sh(_BEFORE_THE_MOVE)
+        eventually(lambda: site.swarm.tasks("store_web") and site.swarm.tasks("store_backup"))
+
+        site.manager.edit("bridge.yaml", "\ninstance:", "\ninclude: [moved-*.yaml]\ninstance:")
+        site.sh(instead(script_of(page, convert), {"--no-services": "--no-services --stack store"}))
+        self._add_prechecks_and_a_secret_for_each_field()
+        merge_printed_edit(self.file, site.sh(script_of(page, copy)))
+        assert "PAY_KEY of report" in site.sh(instead(script_of(page, adopt), {" && ": "\n"}))
+
+        stack = yaml.safe_load(self.file.read_text())
+        stack["secrets"]["store_login_v2"]["name"] = "store_login"
+        self.file.write_text(yaml.safe_dump(stack))
+        deploy = instead(script_of(page, "Variables"), {"shop.yml shop": "store.yml store"})
+        site.sh(for_a_test(deploy) + _MAILER)
+        versions = ("store_database_url_v1", "store_api_key_v1", "store_env_MAIL_v1")
+        eventually(lambda: all(_is_good(site, version) for version in versions))
+        assert site.swarm.read("store_web", "API_KEY") == ["Pay-key-0001"]
+
+    def _add_prechecks_and_a_secret_for_each_field(self) -> None:
+        (file,) = self.site.manager.file("").glob("moved-*.yaml")
+        moved = yaml.safe_load(file.read_text())
+        entries = moved["secrets"]
+        for name in ("store_login", "store_database_url"):
+            entries[name]["precheck"] = f"postgresql://shop_app@{self.database}/postgres"
+        entries["store_api_key"]["precheck"] = {"url": f"http://{self.api}/me", "headers": HEADERS}
+        source = {"mount": "secret", "path": "store/env"}
+        entries["store_env"] = {"kv": source, "files": "all", "alias": True}
+        file.write_text(yaml.safe_dump(moved))
+
+    def set_password(self, password: str) -> None:
+        self.site.sh(f"""psql -c "ALTER ROLE shop_app PASSWORD '{password}'" postgres""")
+
+    def write(self, path: str, field: str) -> None:
+        self.site.sh(f"vault kv patch secret/store/{path} {field}")
+
+    def wait(self, path: str, options: str = "", code: int = 0) -> str:
+        command = f"vault-bridge wait secret/store/{path} {options}"
+        return " ".join(self.site.sh(command, code).split())
+
+    def state(self) -> dict[str, object]:
+        """Return the tasks outside the bridge's stack, their files, and the Docker secrets."""
+        swarm = self.site.swarm
+        names = ("shop_api", "store_web", "store_backup", "report", "mailer")
+        specs = {swarm.service(name)["ID"]: swarm.service(name)["Spec"] for name in names}
+        tasks = [task for task in swarm.call("GET", "/tasks") if task["ServiceID"] in specs]
+        files = "grep -r '' /run/secrets"
+        return {
+            "tasks": {task["ID"]: task["Status"]["State"] for task in tasks},
+            "templates": [spec["TaskTemplate"] for spec in specs.values()],
+            "files": [swarm.run(name, "sh", "-c", f"busybox {files} || true") for name in names],
+            "secrets": {name: swarm.secret(name)["ID"] for name in swarm.secret_names()},
+        }
+
+    def assert_the_answers_of_wait(self) -> None:
+        assert "PrecheckFailed" in self.wait("login", "--version 3", 3)
+        assert "PAY_KEY" in self.wait("api_key", "--until unused", 3)
+        assert "--assume-tested" in self.wait("env", "--until unused", 3)
+        assert "may be revoked" in self.wait("env", "--until unused --assume-tested")
+
+    def let_the_former_bridge_lead_behind_the_new_guard(self) -> None:
+        """Swarm does that if it rolls the bridges back. New processes have no cached specs."""
+        update = "docker service update --no-resolve-image bridge_proxy --image"
+        self.site.sh(f"{update} {_image_in(_upgrade_command())}")
+        former = self.site.bridges()
+        self.site.sh("docker stop $(docker ps -q -f name=bridge_bridge)")
+        eventually(lambda: self.site.bridges() - former)
+        time.sleep(30)  # no event says that the bridge has freed nothing
+        assert "may be revoked" not in self.wait("api_key", "--until unused --timeout 5s || true")
+        self.site.sh(f"{update} {_FORMER_IMAGE}")
+
+    def former_values(self, name: str) -> list[dict]:
+        status = json.loads(self.site.sh(f"vault-bridge status {name} --json 2>/dev/null || true"))
+        (secret,) = status["secrets"]
+        return secret["former"]
+
+
+@contextmanager
+def _never_unused(site: Site, version: str) -> Iterator[None]:
+    """Watch a version's label, which a later leader could take back before the block ends."""
+    done, labelled = threading.Event(), threading.Event()
+    inspect = ("secret", "inspect", "--format", "{{json .Spec.Labels}}", version)
+
+    def watch() -> None:
+        while not done.wait(0.5):
+            if "vault-bridge.unused" in json.loads(docker(site.swarm, *inspect)):
+                labelled.set()
+
+    with ThreadPoolExecutor() as threads:
+        watcher = threads.submit(watch)
+        try:
+            yield
+        finally:
+            done.set()
+    watcher.result()
+    assert not labelled.is_set(), f"{version} was called unused"
+
+
+def test_a_swarm_that_has_moved_in_keeps_its_tasks_and_its_values(run_directory, clean):
+    with ExitStack() as exit_stack:
+        site = Site(exit_stack, Path(tempfile.mkdtemp(dir=run_directory)), 1, clean)
+        store = Store(site)
+        store.follow_the_readme()
+        store.move_in()
+
+        # The former release rotates each kind of value, and holds a typo.
+        store.set_password("Login-0002")
+        store.write("login", "password=Login-0002")
+        store.write("api_key", "password=Pay-key-0002")
+        store.write("env", "MAIL=Mail-key-0002")
+        store.wait("env")
+        store.wait("login", "--until unused")
+        eventually(lambda: "store_api_key_v2" in site.swarm.secret_names())
+        eventually(lambda: _is_good(site, "store_api_key_v2"))
+        store.write("login", "password=Login-typo")
+        store.assert_the_answers_of_wait()
+        new, before = _build_this_release(site), store.state()
+
+        with _never_unused(site, "store_api_key_v1"):
+            store.let_the_former_bridge_lead_behind_the_new_guard()
+            site.sh(_upgrade_command())
+            eventually(lambda: _running_images(site) == {new})
+            store.assert_the_answers_of_wait()
+            site.sh("vault-bridge adopt")
+            store.assert_the_answers_of_wait()
+        eventually(lambda: _has_label(site, "store_api_key_v2", "tried"))
+        assert store.former_values("store_login")[0]["answer"] == "revoke"
+        assert store.state() == before
+
+        # The new release frees the key once the variable is gone, and sees its revocation.
+        site.sh("docker service update --no-resolve-image --env-rm PAY_KEY report")
+        eventually(lambda: _has_label(site, "store_api_key_v1", "unused"))
+        assert "may be revoked" in store.wait("api_key", "--until unused")
+        eventually(lambda: store.former_values("store_api_key")[0]["works"] is True)
+        store.provider.keys.remove("Pay-key-0001")
+        site.sh("vault-bridge retry store_api_key")
+        eventually(lambda: store.former_values("store_api_key")[0]["works"] is False)
+
+        store.set_password("Login-0004")
+        store.write("login", "password=Login-0004")
+        store.write("env", "SMS=Sms-key-0003")
+        assert "may be revoked" in store.wait("login", "--version 4 --until unused")
+        store.wait("env", "--version 3")
+        (url,) = site.swarm.read("store_web", "DATABASE_URL")
+        assert url == f"postgresql://shop_app:Login-0004@{store.database}/postgres"
+        assert site.swarm.read("store_backup", "store_login_v2") == ["Login-0004"]
+        assert site.swarm.read("mailer", "store_env_MAIL") == ["Mail-key-0002"]
+        assert site.swarm.read("mailer", "store_env_SMS") == ["Sms-key-0003"]
+        site.sh("vault-bridge check; vault-bridge sync")
+        assert site.refusals() == []
