@@ -323,7 +323,7 @@ def _fields_that_a_pass_tests(
     if differs(watched.precheck, sent, values_as_delivered(fields, secret, context.desired)):
         return frozenset()  # tasks may keep the newline
     versions = context.swarm.versions_of(context.instance, secret.name)
-    worked = version_that_worked(v for v in versions if v.order < version.order)
+    worked = version_that_worked([v for v in versions if v.order < version.order])
     return tested_fields([watched.precheck], fields, secret, worked, context, read)
 
 

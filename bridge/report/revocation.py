@@ -19,10 +19,10 @@ STILL_NEEDED = (Doubt.IN_USE, Doubt.SHARED)
 
 def revocation_advice(value: FormerValue, values: str) -> str:
     """Return the sentence on whether to revoke an unused value, which ``values`` names."""
-    if value.doubt and value.answer == Answer.KEEP:
-        return f"Do not revoke {values} yet: {doubt_text(value.doubt, value.changes)}."
     if value.proof and value.proof.result == TryResult.DEAD:
         return f"{value.proof.message} refuses {values} since {timestamp(value.proof.at)}."
+    if value.doubt and value.answer == Answer.KEEP:
+        return f"Do not revoke {values} yet: {doubt_text(value.doubt, value.changes)}."
     lost = f" But {unread_versions_text(value.changes.lost)}." if value.changes.lost else ""
     if value.answer == Answer.TEST_FIRST:
         return f"{UNTESTED}: test it before you revoke {values}.{lost}"

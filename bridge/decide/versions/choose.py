@@ -25,6 +25,7 @@ from bridge.decide.versions.late_writes import with_failures_of
 from bridge.decide.versions.prechecks import with_prechecks
 from bridge.decide.versions.prune import orphaned_file_removals
 from bridge.decide.versions.target import SecretTarget, find_target
+from bridge.decide.versions.try_results import version_that_worked
 from bridge.decide.versions.use import used_identities_with
 from bridge.model.cycle.actions import Chain, CreateSecret, MintGeneration, NoteState
 from bridge.model.cycle.conditions import Hold
@@ -185,7 +186,8 @@ def _with_versions_to_compare(target: SecretTarget, context: Context) -> SecretT
     # declared unused or retired.
     unretired_ids = _version_ids_used_and_not_yet_retired(target)
     # A version that has worked nowhere may hold the new password, with a typo in another field.
-    proven = (version for version in target.all_versions if version.counts_as_working_anywhere)
+    worked = version_that_worked(target.all_versions)
+    proven = (v for v in target.all_versions if v.counts_as_working_anywhere or v is worked)
     used_ids = context.swarm.used_secret_ids
     outgoing = tuple(v for v in proven if v.id in used_ids or v.id in unretired_ids)
     create = replace(

@@ -136,9 +136,19 @@ def _tested_fields(
     return fields
 
 
-def version_that_worked(versions: Iterable[SecretVersion]) -> SecretVersion | None:
-    """Return the newest version that services have worked with: the control of a new value."""
-    return next((v for v in versions if v.counts_as_working and not v.is_quarantined_for_all), None)
+def version_that_worked(versions: Sequence[SecretVersion]) -> SecretVersion | None:
+    """Return the newest version that services have worked with, to which a new one is compared.
+
+    A rotation may begin before tasks have stayed up on a secret's first version. That one counts if
+    its prechecks have accepted it, or nobody would be told that its value still works.
+    """
+    usable = [version for version in versions if not version.is_quarantined_for_all]
+    if worked := next((version for version in usable if version.counts_as_working), None):
+        return worked
+    first = versions[-1] if versions else None
+    if first is None or first.has_failed or first.quarantined or not first.tried:
+        return None
+    return first if all(tried.has_passed for tried in first.tried.values()) else None
 
 
 def prechecks_of_field(secret: DesiredSecret, field: str) -> list[Precheck]:

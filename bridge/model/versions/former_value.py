@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 
 from bridge.model.versions.outcome import FieldChanges
-from bridge.model.versions.tried import Tried
+from bridge.model.versions.tried import Tried, TryResult
 from bridge.model.versions.version_name import VersionName
 
 NO_CHANGES = FieldChanges()
@@ -58,7 +58,8 @@ class FormerValue:
     @property
     def proof(self) -> Tried | None:
         """Whether it still works, once it may be revoked; None if nothing can show that."""
-        return self.tried if self.doubt is None else None
+        is_dead = self.tried is not None and self.tried.result == TryResult.DEAD
+        return self.tried if self.doubt is None or is_dead else None  # no later doubt revives it
 
     @property
     def answer(self) -> Answer:

@@ -17,7 +17,7 @@ from bridge.report.status.exits import exit_code
 from tests.model.harness.operated import entry
 from tests.support.fakes import POISON
 from tests.support.fakes.store import secrets_of
-from tests.unit.decide.versions.checked import SPOILT, serving
+from tests.unit.decide.versions.checked import SPOILT, Checked, serving
 from tests.unit.decide.watched_bench import (
     API,
     DAY,
@@ -314,3 +314,34 @@ def test_a_first_version_that_has_passed_is_a_control_before_services_have_worke
     bench.rotate("db", pw="typo")
     assert "write a corrected value" in bench.run("approve pw", code=3)
     assert server.logins[-2:] == ["typo", POISON]
+
+
+class JustMovedIn(Checked):
+    """Its tasks have yet to stay up on the first version."""
+
+    def settle(self):
+        self.configure_rollout(bake=30.0)
+        self.seconds_pass(4)
+
+
+@pytest.mark.parametrize(("first", "is_proved"), [("p1", True), ("typo 1", False)])
+def test_a_first_value_that_has_passed_is_followed_after_an_early_rotation(
+    server, first, is_proved
+):
+    bench = JustMovedIn(precheck=API, first=first, content={"format": Format.JSON})
+    assert bench.condition("pw").reason == Reason.BAKING
+    bench.patch("db", pw="typo")
+    bench.seconds_pass(5)
+    bench.patch("db", pw="p2")
+    bench.seconds_pass(300, rest=40)
+    assert (bench.is_tested, "pw_v1 still works" in said(bench)) == (is_proved, is_proved)
+
+
+def test_a_proof_outlasts_the_loss_of_the_value_in_use(server):
+    bench = watched(API)
+    server.revoked = {"p1"}
+    bench.rotate("db", pw="p2")
+    bench.settle()
+    server.revoked = {"p1", "p2"}
+    later(bench, 300)
+    assert (shown(bench), "refuses these values since" in said(bench)) == (REFUSED, True)
