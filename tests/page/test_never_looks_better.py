@@ -95,9 +95,9 @@ def test_an_old_page_is_unknown_until_the_next_answer(server, tab):
     """A phone runs no script in a tab that it has put away, nor does a laptop in its sleep."""
     server.known = page_scenes.revocable()
     page = tab().page
-    page.clock.install(time=page_scenes.NOW)
+    page.clock.install(time=page_scenes.NOW - 3600)
+    page.clock.pause_at(page_scenes.NOW)
     page.goto(server.address)
-    page.clock.pause_at(page_scenes.NOW + 3)
     unanswered = []
     page.route("**/*", lambda route, _request: unanswered.append(route))
     page.clock.set_system_time(page_scenes.NOW + 3600)
