@@ -12,7 +12,6 @@ goal is 60 s.
 import argparse
 import json
 import os
-import re
 import subprocess
 import sys
 import threading
@@ -65,7 +64,7 @@ AS_INIT_WRITES = yaml.safe_load(config_text(Answers(address="https://vault")))["
 
 class _Provider(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
-        is_right = re.fullmatch(r"canary-[\da-f-]{36}", self.headers["Key"])
+        is_right = self.headers["Key"] in self.server.lab.canaries
         self.send_response(HTTPStatus.OK if is_right else HTTPStatus.UNAUTHORIZED)
         self.end_headers()
 
@@ -74,9 +73,10 @@ class _Provider(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def api_precheck() -> Iterator[Json]:
+def api_precheck(lab: Lab) -> Iterator[Json]:
     """Yield the ``precheck`` of an API that accepts only the values of ``Lab.rotate``."""
     with HTTPServer(("127.0.0.1", 0), _Provider) as server:
+        server.lab = lab
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield {
             "url": f"http://127.0.0.1:{server.server_port}/",
@@ -261,12 +261,17 @@ def main() -> None:
         closing(RunDirectory()) as directory,
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,
         closing(VaultServer(directory.path / "vault")) as vault,
-        api_precheck() as precheck,
     ):
         vault.start()
-        with _lab(directory.path / "many", swarm, vault) as (lab, proxy):
+        with (
+            _lab(directory.path / "many", swarm, vault) as (lab, proxy),
+            api_precheck(lab) as precheck,
+        ):
             _compare_with_by_hand(lab, proxy, precheck, options.services, options.phases)
-        with _lab(directory.path / "one", swarm, vault) as (lab, proxy):
+        with (
+            _lab(directory.path / "one", swarm, vault) as (lab, proxy),
+            api_precheck(lab) as precheck,
+        ):
             seconds = until_unused(lab, proxy, precheck)
     load = os.getloadavg()[1]
     print(f"one service, until `wait --until unused` exits: {seconds:.0f} s; load {load:.1f}")

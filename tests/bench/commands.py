@@ -11,7 +11,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import closing
+from contextlib import ExitStack, closing
 from urllib.request import urlopen
 
 from bridge.errors import Exit
@@ -95,11 +95,11 @@ def measure(size: int, subject: Subject) -> dict[str, float]:
         closing(RunDirectory()) as directory,
         closing(PrivateSwarm(directory.path / "swarm")) as swarm,
         closing(VaultServer(directory.path / "vault")) as vault,
-        api_precheck() as precheck,
+        ExitStack() as stack,
     ):
         vault.start()
         lab, port = Lab(directory.path, swarm, vault), free_port()  # its servers go as a whole
-        _set_up(lab, size, port, precheck)
+        _set_up(lab, size, port, stack.enter_context(api_precheck(lab)))
         sync = "sync", f"--timeout={_TIMEOUT}s"
         seconds = {"sync, the first": _command(lab, subject, f"first-sync-{size}", *sync)}
         with subject.running(lab) as bridge:
