@@ -27,6 +27,7 @@ class Shop(Sidecar):
 
     def __init__(self, count: int, precheck: str = "no-precheck") -> None:
         super().__init__(Row.named(f"no-alias,{precheck}"), checks_reuse=False)
+        self.ask_database = lambda value: value in ("former", "second")
         self.vault.write("db", "former")
         (secret,) = self.desired.secrets
         names = [f"api{number}" for number in range(count)]
