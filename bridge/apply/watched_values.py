@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from math import inf
 
+from bridge.apply.order import MIRROR_SECONDS
 from bridge.apply.prechecks import tested_fields
 from bridge.apply.version_reader import ReadVersion, version_reader
 from bridge.decide.context import Context, backoff_of
@@ -53,9 +54,6 @@ from bridge.servers.vault import Vault
 
 CONFIRM_AFTER = 2.0
 """Seconds between a refusal and the try that must confirm it."""
-
-_SECONDS_PER_CYCLE = 0.5
-"""The time for reads from Vault. Rollouts go on in between."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,7 +157,7 @@ class ValueWatcher:
     def _start_due_tries(self, context: Context) -> float:
         """Return when to look again. A try that times out does not wake the loop."""
         read, clock = version_reader(self._vault), self._runner.runner.clock
-        deadline, due_at = clock() + _SECONDS_PER_CYCLE, inf
+        deadline, due_at = clock() + MIRROR_SECONDS, inf
         waiting = {id(started.attempt) for started in self._started.values()}
         self._shared = {key: each for key, each in self._shared.items() if id(each) in waiting}
         is_vault_away = any((context.vault.unreachable_message, context.vault.login_refused))
