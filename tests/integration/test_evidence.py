@@ -24,6 +24,14 @@ def _records(file: Path) -> list[Json]:
     return [json.loads(line) for line in file.read_text().splitlines() if line]
 
 
+def _assert_one_rollback_of_version_2(lab, records):
+    """Swarm rolls back only if the task fails within `monitor`. Otherwise the bridge does."""
+    moved = [r["message"] for r in records if r["act"] == "moved_by_others"]
+    own = [r["version"] for r in records if r["act"] == "rolling_back" and r["former"] == 2]
+    by_swarm = f"{lab.name('api')} went from version 2 to 1: Swarm rolled it back"
+    assert (moved, own) in (([by_swarm], []), ([], [1]))
+
+
 def _enable_signed_evidence(lab: Lab, **more: Any) -> Path:
     """Configure evidence that Vault signs, and return its file."""
     file, mount = lab.folder / "audit.jsonl", lab.name("transit")
@@ -77,8 +85,7 @@ def test_evidence_of_a_rotation_and_of_a_failure(lab: Lab) -> None:
     records = _records(file)
     acts = [r["act"] for r in records]
     assert {"set_aside", "asked", "signed"} <= set(acts)
-    (moved,) = (r["message"] for r in records if r["act"] == "moved_by_others")
-    assert moved == f"{lab.name('api')} went from version 2 to 1: Swarm rolled it back"
+    _assert_one_rollback_of_version_2(lab, records)
     assert [r["seq"] for r in records] == list(range(1, len(records) + 1))
     operator = _operator(records)
     rolls = [r for r in records if r["act"] == "rolling" and r["version"] == 3]
