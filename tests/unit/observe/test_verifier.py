@@ -130,18 +130,19 @@ def test_hanging_attempts_time_out_and_concurrency_is_limited(tmp_path: Path) ->
         assert not thread.is_alive()
 
 
-def test_services_that_never_pass_keep_no_other_waiting() -> None:
-    """Each of their attempts may last longer than the interval before the next."""
-    fails = Probe(services="s*", command=("false",), interval=1.0)
+def test_services_that_never_pass_keep_no_other_waiting(tmp_path: Path) -> None:
+    """Their second attempts hang, so no place becomes free, and only one result can come."""
+    script = f"test -e {tmp_path}/$0 && sleep 600; touch {tmp_path}/$0; false"
+    fails = Probe(
+        services="s*", command=("sh", "-c", script, "{service}"), interval=1.0, timeout=600.0
+    )
     many = [Verification(f"s{n}", frozenset("a"), fails) for n in range(MAX_PARALLEL_ATTEMPTS)]
     healthy = Verification("well", frozenset("a"), Probe(services="well", command=("true",)))
     scene = _Scene()
     with scene.verifier.watching(scene.wakeups.release):
         scene.after(*many, results=MAX_PARALLEL_ATTEMPTS)
         scene.now = 2.0
-        assert scene.after(*many, healthy, results=MAX_PARALLEL_ATTEMPTS)[-1] == VerificationResult(
-            True
-        )
+        assert scene.after(*many, healthy)[-1] == VerificationResult(True)
 
 
 def test_a_check_verifies_each_service_once_as_it_is_now() -> None:
