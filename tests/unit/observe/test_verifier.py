@@ -107,11 +107,8 @@ def test_verification_retries_and_continues_after_failing(tmp_path: Path) -> Non
     assert scene.verifier.results() == {}
 
 
-def test_hanging_attempts_time_out_and_concurrency_is_limited(tmp_path: Path) -> None:
-    begun = tmp_path / "begun"
-    begun.mkdir()
-    script = f"touch {begun}/$0; sleep 600"
-    probe = Probe(services="*", command=("sh", "-c", script, "{service}"), timeout=600.0, retries=1)
+def test_hanging_attempts_time_out_and_concurrency_is_limited() -> None:
+    probe = Probe(services="*", command=("sleep", "600"), timeout=600.0, retries=1)
     many = [Verification(f"s{n}", frozenset("a"), probe) for n in range(MAX_PARALLEL_ATTEMPTS + 1)]
     scene = _Scene()
     with scene.verifier.watching(scene.wakeups.release):
@@ -120,14 +117,7 @@ def test_hanging_attempts_time_out_and_concurrency_is_limited(tmp_path: Path) ->
         results = scene.after(*many, results=MAX_PARALLEL_ATTEMPTS)
         assert [result.passed for result in results] == [False] * MAX_PARALLEL_ATTEMPTS + [None]
         assert "timed out" in results[0].message
-        running = [
-            thread
-            for thread in threading.enumerate()
-            if thread.name == f"verify s{MAX_PARALLEL_ATTEMPTS}"
-        ]
-    for thread in running:
-        thread.join(timeout=30)
-        assert not thread.is_alive()
+    assert scene.wakeups.acquire(timeout=30)  # the last attempt is abandoned, and so ends too
 
 
 def test_services_that_never_pass_keep_no_other_waiting(tmp_path: Path) -> None:
