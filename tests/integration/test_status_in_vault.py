@@ -31,6 +31,14 @@ def follow_page(lab, title, replacements):
     return bash(script, lab.folder, environ)
 
 
+@pytest.fixture
+def whole_history(lab):
+    """Once Swarm drops a first task, a crash so soon after it costs a minute or two of doubt."""
+    with lab.swarm.task_history(20):
+        yield
+
+
+@pytest.mark.usefixtures("whole_history")
 def test_wait_reports_good_failed_and_held_rotations_and_a_killed_bridge(lab):
     bridge, api = first(lab), lab.name("api")
     value = lab.rotate("key", "key")
