@@ -113,11 +113,13 @@ everyday-tests: needs-test
 	nice $(BIN)/python -m pytest -q -n auto --dist worksteal -m "$(EVERYDAY)" $(WITHOUT_SERVERS)
 
 WITHOUT_SERVERS := $(addprefix --ignore ,tests/integration tests/contract tests/model)
-# tests/house checks the code as a linter does, so it stays in `make test` whatever it takes.
+# These check the source and the documents as a linter does, so they stay in `make test` whatever they take.
+LINTERS = $(shell grep -l 'modules()' tests/house/test_*.py) tests/house/test_prose.py tests/house/test_version.py \
+	tests/docs/test_generated.py
 TESTS ?=
 times: needs-test ## Measure the tests without servers, or the files and folders in TESTS, and record the slow ones in tests/slow.txt
 	$(BIN)/python -m pytest -p tests.times -p no:randomly -qq -rfE -n auto --dist loadfile -m "$(SHORT) and not servers" \
-		-p no:unraisableexception $(WITHOUT_SERVERS) --ignore tests/house $(TESTS)
+		-p no:unraisableexception $(WITHOUT_SERVERS) $(addprefix --ignore ,$(LINTERS)) $(TESTS)
 
 SIMULATIONS := $(PYTEST) -n auto --ignore tests/integration --ignore tests/contract -m "$(SHORT) and simulation and not weekly"
 test-simulations: needs-test ## Run the slow tests without servers: invariants, ordinary days and unit tests; check the core's branch coverage

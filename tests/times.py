@@ -13,7 +13,7 @@ import pytest
 
 from tests.selections import SLOW_RECORD
 
-LIMIT = 0.1
+LIMIT = 0.04
 """The seconds that the cases of a fast test take on average, at most."""
 
 GRACE = 0.25
