@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 
 from bridge.apply.key_labels import KeyLabeller
+from bridge.decide.context import Context
 from bridge.decide.cycle import decide
 from bridge.decide.inputs.resolve import resolve_trees_and_labels
 from bridge.decide.next_cycle.remember import next_memory
@@ -193,9 +194,9 @@ def _remember(desired: Desired, world: World, memory: Memory) -> None:
 
 
 def _find_and_prune(desired: Desired, world: World, memory: Memory) -> None:
+    context = Context(desired, world, memory, NOW)
     for secret in desired.secrets:
-        target = find_target(secret, desired.instance, world, memory, NOW)
-        plan_pruning(target, world.swarm, desired.retain, NOW)
+        plan_pruning(find_target(secret, desired.instance, world, memory, NOW), context)
 
 
 def _ask_for_users(desired: Desired, world: World, memory: Memory) -> None:

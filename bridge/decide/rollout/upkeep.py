@@ -110,7 +110,7 @@ def _plan_labels_and_pruning_of_secret(
         *record_operator_rollbacks(target, context),
         *_mask_secret_values_in_labels(target, context),
     )
-    pruning = plan_pruning(target, swarm, context.desired.retain, context.now)
+    pruning = plan_pruning(target, context)
     chains = each_action_in_own_chain(*marks)
     if not frozen:
         chains += each_action_in_own_chain(*plan_deletion_labels(target), *pruning.removals)

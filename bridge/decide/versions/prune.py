@@ -9,6 +9,7 @@ for.
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from bridge.decide.context import Context
 from bridge.decide.versions.rollback_targets import default_rollback_target
 from bridge.decide.versions.target import SecretTarget
 from bridge.decide.versions.withheld import HandoutPurpose, is_usable
@@ -18,7 +19,9 @@ from bridge.model.reasons import Reason
 from bridge.model.stored.docker_secret import SECRET
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.view import SwarmView
+from bridge.model.versions.documents import KvDocument
 from bridge.model.versions.source import Source
+from bridge.model.versions.tried import TryResult
 
 
 def protected_rollback_target_ids(
@@ -58,18 +61,20 @@ class Pruning:
     wake: tuple[float, ...]
 
 
-def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: float) -> Pruning:
+def plan_pruning(target: SecretTarget, context: Context) -> Pruning:
     """Return which of a secret's versions to remove now, and when further ones become removable.
 
     1. A version stays while a spec, a previous spec, an open rollout or an unfinished task needs it
        (I1): see ``SwarmView.needed_secret_ids``. An adopted version whose value is not in Vault
        stays too, since nobody could recreate it.
-    2. Rollback targets stay: see ``_ids_kept_although_unneeded``.
+    2. Rollback targets stay, as do former values that still work: see
+       ``_ids_kept_although_unneeded``.
     3. A version that was destroyed in Vault is removed early, since no copy of its value may
        remain. If some of its files are needed, only the other files are removed.
     4. Any other version stays if it is among the newest (see ``_retained_version_ids``), or is
        younger than ``retain.min_age``.
     """
+    swarm, retain = context.swarm, context.desired.retain
     if _is_too_early_to_prune(target, swarm):
         return Pruning((), ())
     own = target.all_versions
@@ -80,13 +85,13 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
     removals = list(_file_removals_of_destroyed_versions(target, destroyed, swarm))
     if not unneeded:
         return Pruning(tuple(removals), ())
-    kept = _ids_kept_although_unneeded(target, retain, destroyed)
+    kept = _ids_kept_although_unneeded(target, destroyed, context)
     wake: list[float] = []
     for version in reversed(unneeded):
         if version.id in kept:
             continue
         removable_at = version.managed_since + retain.min_age
-        if version.id not in destroyed and removable_at > now:
+        if version.id not in destroyed and removable_at > context.now:
             wake.append(removable_at)
             continue
         why = f"unused, and beyond `retain.versions` ({retain.versions})"
@@ -111,10 +116,10 @@ def plan_pruning(target: SecretTarget, swarm: SwarmView, retain: Retain, now: fl
 
 
 def _ids_kept_although_unneeded(
-    target: SecretTarget, retain: Retain, destroyed: set[str]
+    target: SecretTarget, destroyed: set[str], context: Context
 ) -> set[str]:
     """Return the ids of the versions that stay even if no spec, rollout or task needs them."""
-    own = target.all_versions
+    own, retain = target.all_versions, context.desired.retain
     kept = set(protected_rollback_target_ids(own, target.secret.source))
     kept |= _retained_version_ids(own, target, retain) - destroyed
     # While no service runs with the secret, any number of untried versions may follow the newest
@@ -127,12 +132,27 @@ def _ids_kept_although_unneeded(
     # secret tells the bridge that it still has to rotate a static role.
     kept.update(v.id for v in target.versions if v.leased and not v.leased.gone_at)
     kept.update(v.id for v in own if v.databases)  # a database may accept no other value
+    kept.update(_ids_of_former_values_that_work(own, context))
     if retain.versions > 1:
         # Newer versions that are deleted in Vault must not push out what `rollback` would choose.
         former = default_rollback_target(target.versions, facts_of=target.facts_of)
         if former:
             kept.add(former.id)
     return kept
+
+
+def _ids_of_former_values_that_work(
+    versions: Iterable[SecretVersion], context: Context
+) -> Iterator[str]:
+    """Only a version's labels report such a value. Once Vault lacks it, no try can end that."""
+    for version in versions:
+        source = version.identity.source
+        document = context.vault.result_for(source)
+        works = any(tried.result == TryResult.STILL_WORKS for tried in version.tried.values())
+        if not (works and isinstance(document, KvDocument)):
+            continue
+        if version.identity in source.versions(document, context.now):
+            yield version.id
 
 
 def _file_removals_of_destroyed_versions(

@@ -263,6 +263,30 @@ def test_no_former_value_is_dead_while_the_value_in_use_fails(server, revoked):
     assert (shown(bench), "refuses these values" in said(bench)) == (REFUSED, False)
 
 
+@pytest.mark.parametrize("end", ["revoked", "deleted", "destroyed", "beyond max_versions"])
+def test_a_former_value_that_still_works_outlasts_retain(server, end):
+    bench = watched(API)
+    for value in ("p2", "p3", "p4", "p5"):
+        bench.rotate("db", pw=value)
+        bench.settle()
+    server.revoked = {"p2", "p3", "p4"}
+    later(bench, DAY)
+    assert "The value of pw_v1 still works" in said(bench)
+    assert sorted(bench.condition("pw").versions) == [1, 4, 5]
+
+    match end:
+        case "revoked":
+            server.revoked.add("p1")
+        case "deleted":
+            bench.vault.delete("db", 1)
+        case "destroyed":
+            bench.vault.destroy("db", 1)
+        case _:
+            del bench.vault.documents["db"]["versions"]["1"]
+    later(bench, DAY)
+    assert sorted(bench.condition("pw").versions) == [4, 5]
+
+
 def test_a_destroyed_value_is_not_checked(server):
     bench = watched()
     bench.rotate("db", pw="p2")
