@@ -5,30 +5,28 @@ Only the threads keep the value. A precheck of unchanged fields is not run, and 
 tries, since each failed login brings an account nearer to its lock-out.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 
 from bridge.apply.damage import Fields
+from bridge.apply.presented_values import tested_fields, values_of
 from bridge.apply.version_reader import ReadVersion, read_kv_fields
 from bridge.decide.context import Context
 from bridge.decide.versions.controls import Attempt, differs, result_of, try_with_controls
 from bridge.decide.versions.presented import (
-    fields_for_which_pass_counts,
     values_as_delivered,
-    values_of_version,
 )
 from bridge.decide.versions.try_results import labels_of_results
+from bridge.decide.watched import Writes
 from bridge.errors import VaultRefused
-from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.probe import Precheck, PrecheckFailure, digest_of_prechecks
 from bridge.model.content.fields import leaves_of
 from bridge.model.cycle.actions import CreateSecret, DuePrechecks
 from bridge.model.cycle.memory import Outcome, Result
-from bridge.model.logins import Values, can_lock_account, fields_tested
+from bridge.model.logins import Values, can_lock_account
 from bridge.model.reasons import Reason
 from bridge.model.stored.refusals import ContentVerdict, PrecheckTries
-from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.versions.source import Identity
 from bridge.model.versions.tried import Tried, TryResult
 from bridge.servers.precheck_runner import Permit, PrecheckRunner
@@ -97,7 +95,7 @@ class Prechecker:
         secret = next(each for each in entries if each.name == action.secret)
         unchanged = _unchanged_fields(due, fields, action.content.shape, read)
         values = values_as_delivered(fields, secret, context.desired)
-        in_use = _values_of(due.control, secret, context, read)
+        in_use = values_of(Writes.of(due.control), secret, context, read)
         tries = {
             precheck: self._shared_or_new_try(action, due, precheck, values, in_use)
             for precheck in due.prechecks
@@ -177,14 +175,6 @@ def _holds(failure: PrecheckFailure, due: DuePrechecks) -> bool:
     return failure.is_refusal or not (due.is_approved if failure.may_lock else due.may_go_untested)
 
 
-def _values_of(
-    worked: SecretVersion | None, secret: DesiredSecret, context: Context, read: ReadVersion
-) -> Values | None:
-    if worked is None or not (fields := read_kv_fields(worked, read)):
-        return None
-    return values_of_version(fields, worked.prechecked, secret, context.desired)
-
-
 def _equal_fields(fields: Fields, former: Fields | None) -> set[str]:
     new, old = ({**each, **leaves_of(each)} for each in (fields, former or {}))
     return {name for name, value in old.items() if new.get(name) == value}
@@ -223,27 +213,6 @@ def _results(
         if due.newest and (tried := due.newest.tried.get(key)) and tried.result != TryResult.DEAD:
             results.setdefault(key, replace(tried, has_control=False))
     return results
-
-
-def tested_fields(
-    passed: Collection[Precheck],
-    fields: Fields,
-    secret: DesiredSecret,
-    worked: SecretVersion | None,
-    context: Context,
-    read: ReadVersion,
-) -> frozenset[str]:
-    """Return the fields of a write that count as tested once some prechecks have passed."""
-    desired = context.desired
-    values = values_as_delivered(fields, secret, desired)
-    in_use = _values_of(worked, secret, context, read)
-    sent = {name for precheck in passed for name in fields_tested(precheck, values, in_use)}
-    read_version = partial(read_kv_fields, read=read)
-    return frozenset(
-        fields_for_which_pass_counts(
-            sent, fields, secret, worked, desired=desired, swarm=context.swarm, read=read_version
-        )
-    )
 
 
 def _repeated_refusal(

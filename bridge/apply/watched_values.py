@@ -6,42 +6,37 @@ that is a refusal, the next decision withholds the target.
 """
 
 import time
-from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from math import inf
 
 from bridge.apply.order import MIRROR_SECONDS
-from bridge.apply.prechecks import tested_fields
+from bridge.apply.presented_values import fields_that_a_pass_tests, values_of
+from bridge.apply.unwritten_results import UnwrittenResults
 from bridge.apply.version_reader import ReadVersion, version_reader
 from bridge.decide.context import Context, backoff_of
 from bridge.decide.next_cycle.remember import MAX_PRECHECK_POLL
 from bridge.decide.versions.controls import (
     Attempt,
-    differs,
     result_after,
     result_of,
     try_former_value,
     try_issued_credential,
     try_value_in_use,
 )
-from bridge.decide.versions.presented import values_as_delivered, values_of_version
-from bridge.decide.versions.try_results import label_write_for, version_that_worked
 from bridge.decide.watched import (
     LONG_INTERVAL,
     LatestTry,
     Watched,
-    Writes,
     next_try_at,
     secrets_to_try_before,
     stored_logins,
     was_accepted,
     watched_values,
 )
-from bridge.errors import VaultError, VaultRefused
+from bridge.errors import VaultError
 from bridge.model.configuration.desired import DesiredSecret
 from bridge.model.configuration.probe import Precheck, PrecheckFailure
-from bridge.model.cycle.actions import Annotate
 from bridge.model.cycle.conditions import Hold
 from bridge.model.cycle.plan import Plan
 from bridge.model.logins import Values, can_lock_account
@@ -67,7 +62,7 @@ class _Started:
 
 
 class ValueWatcher:
-    """Keeps the running tries, and the results until their labels are seen in the swarm."""
+    """Starts the tries that are due, and takes their results."""
 
     def __init__(self, vault: Vault, runner: PrecheckRunner) -> None:
         self._vault = vault
@@ -77,27 +72,30 @@ class ValueWatcher:
         self._started: dict[tuple[str, str], _Started] = {}
         self._shared: dict[object, Try[tuple[Tried, bool]]] = {}
         self._latest: dict[tuple[str, str], LatestTry] = {}
-        self._unwritten: dict[str, dict[str, Tried]] = {}
+        self._unwritten = UnwrittenResults()
         self._recalled: set[Source] = set()
-        self._newly_tested: dict[str, frozenset[str]] = {}
 
     def forget_results(self) -> None:
         """Drop what another leader may have outdated."""
-        self._inputs, self._started, self._latest, self._unwritten = None, {}, {}, {}
+        self._inputs, self._started, self._latest = None, {}, {}
+        self._unwritten = UnwrittenResults()
         self._recalled = set()
         self._runner.forget_accounts()
 
     def with_tries(self, plan: Plan, context: Context) -> Plan:
         """Start the due tries; return the plan with their results, less what must wait for one."""
         inputs = context.desired, context.swarm, plan.chains
-        if inputs != self._inputs:  # an idle cycle must not visit each secret
+        if inputs != self._inputs:  # an idle cycle must not build the list again
             self._inputs, self._watched = inputs, watched_values(plan, context)
-            self._forget_outdated(context)
+            keys = {each.key for each in self._watched}
+            self._latest = {key: latest for key, latest in self._latest.items() if key in keys}
+            self._unwritten.drop_outdated(context)
         if not (self._watched or self._unwritten or self._started):
             return plan
         self._take_results(context)
         due_at = self._start_due_tries(context)
-        notes = [(note,) for note in self._label_writes(context) if not backoff_of(note, context)]
+        writes = self._unwritten.take_label_writes(context)
+        notes = [(note,) for note in writes if not backoff_of(note, context)]
         plan = self._without_chains_that_wait(plan, context)
         wake_at = min(plan.wake_at or inf, due_at)
         return replace(
@@ -113,25 +111,12 @@ class ValueWatcher:
         waits = dict.fromkeys(map(_wait_for, awaited))
         return replace(plan, chains=tuple(chains), holds=(*plan.holds, *waits))
 
-    def _forget_outdated(self, context: Context) -> None:
-        """A result of a precheck that has left the configuration must withhold no version."""
-        keys = {each.key for each in self._watched}
-        self._latest = {key: latest for key, latest in self._latest.items() if key in keys}
-        tried = [version for version in context.own_versions if version.tried]
-        secrets = {secret.name: secret for secret in context.desired.secrets} if tried else {}
-        for version in tried:
-            if (secret := secrets.get(version.secret)) and not secret.config_error:
-                results = self._unwritten.get(version.id, version.tried)
-                current = results.keys() & {precheck.key for precheck in secret.prechecks}
-                if len(current) < len(results):
-                    self._unwritten[version.id] = {key: results[key] for key in current}
-
     def _result_of(self, watched: Watched) -> Tried | None:
         version = watched.version
         if login := self._runner.issued.of(version):
             at = version.created  # so that it is first tried after one interval
             return replace(login.tried, at=at) if login.key == watched.precheck.key else None
-        return self._unwritten.get(version.id, version.tried).get(watched.precheck.key)
+        return self._unwritten.of(version).get(watched.precheck.key)
 
     def _due_at(self, watched: Watched, now: float) -> float:
         version = watched.version
@@ -182,9 +167,12 @@ class ValueWatcher:
         secret, login = watched.secret, self._runner.issued.of(version)
         try:
             self._recall_logins(watched.secret, context, read)
-            values = login.values if login else _values_of(watched.writes, secret, context, read)
-            control = _values_of(watched.control, secret, context, read)
-            tests = _fields_that_a_pass_tests(watched, before, context, read)
+            values = login.values if login else values_of(watched.writes, secret, context, read)
+            control = values_of(watched.control, secret, context, read)
+            is_tested = before is not None and before.result == TryResult.PASSED
+            tests = (
+                frozenset[str]() if is_tested else fields_that_a_pass_tests(watched, context, read)
+            )
         except VaultError:
             return False
         if values is None or (watched.is_former and control is None):
@@ -209,7 +197,7 @@ class ValueWatcher:
         if secret.source in self._recalled:
             return
         for entry, precheck, writes, is_refused in stored_logins(secret, context):
-            if values := _values_of(writes, entry, context, read):
+            if values := values_of(writes, entry, context, read):
                 self._runner.assume_login(precheck, values, is_refused=is_refused)
         self._recalled.add(secret.source)
 
@@ -242,28 +230,13 @@ class ValueWatcher:
             if before is None or before.result != after.result:
                 self._runner.runner.wake()  # this cycle was decided without it
         elif after != before and not version.leased:
-            results = self._unwritten.setdefault(version.id, dict(version.tried))
-            results[watched.precheck.key] = after
-            if after.result == TryResult.PASSED:
-                self._newly_tested[version.id] = tests.union(self._newly_tested.get(version.id, ()))
+            self._unwritten.put(version, watched.precheck.key, after, tests)
 
     def _note_try(self, watched: Watched, now: float, *, is_silent: bool) -> None:
         key = watched.key
         earlier = self._latest[key].silences if key in self._latest else 0
         silences = earlier + 1 if is_silent else 0
         self._latest[key] = LatestTry(watched, now, silences)
-
-    def _label_writes(self, context: Context) -> Iterator[Annotate]:
-        secrets = {s.name: s for s in context.desired.secrets} if self._unwritten else {}
-        for version_id, results in tuple(self._unwritten.items()):
-            version = context.swarm.version_by_id.get(version_id)
-            secret = secrets.get(version.secret) if version else None
-            if version and secret and not version.is_gone and version.tried != results:
-                tested = self._newly_tested.get(version_id, frozenset())
-                yield label_write_for(version, secret, results, tested)
-            else:
-                del self._unwritten[version_id]
-                self._newly_tested.pop(version_id, None)
 
 
 def _experiment(
@@ -288,41 +261,6 @@ def _experiment(
         was_accepted=has_passed or was_accepted(watched.version, precheck),
         confirm=repeat,
     )
-
-
-def _fields_of(writes: Writes, read: ReadVersion) -> Mapping[str, object] | None:
-    try:
-        fields = read(writes.own)
-        later = {name: (read(write) or {}).get(name) for name, write in writes.later}
-    except VaultRefused:
-        return None  # it is deleted, or its path has left the policy
-    return {**fields, **later} if fields else None
-
-
-def _values_of(
-    writes: Writes | None, secret: DesiredSecret, context: Context, read: ReadVersion
-) -> Values | None:
-    if writes is None or not (fields := _fields_of(writes, read)):
-        return None
-    return values_of_version(fields, writes.tested, secret, context.desired)
-
-
-def _fields_that_a_pass_tests(
-    watched: Watched, before: Tried | None, context: Context, read: ReadVersion
-) -> frozenset[str]:
-    version, secret = watched.version, watched.secret
-    is_known = before is not None and before.result == TryResult.PASSED
-    if is_known or watched.is_former or version.leased:
-        return frozenset()
-    fields = _fields_of(watched.writes, read)
-    if fields is None or version.shape not in ("", secret.content.shape):
-        return frozenset()
-    sent = values_of_version(fields, watched.writes.tested, secret, context.desired)
-    if differs(watched.precheck, sent, values_as_delivered(fields, secret, context.desired)):
-        return frozenset()  # tasks may keep the newline
-    versions = context.swarm.versions_of(context.instance, secret.name)
-    worked = version_that_worked([v for v in versions if v.order < version.order])
-    return tested_fields([watched.precheck], fields, secret, worked, context, read)
 
 
 def _wait_for(watched: Watched) -> Hold:

@@ -66,6 +66,11 @@ class Writes:
     tested: frozenset[str] = frozenset()
     later: tuple[tuple[str, Identity], ...] = ()
 
+    @classmethod
+    def of(cls, version: SecretVersion | None) -> Writes | None:
+        """Return the one write that a version mirrors; None without a version."""
+        return cls(version.identity, version.prechecked) if version else None
+
 
 @dataclass(frozen=True, kw_only=True, slots=True)
 class Watched:
