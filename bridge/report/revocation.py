@@ -37,8 +37,9 @@ def revocation_lines(conditions: Sequence[Condition]) -> Iterator[str]:
     yield from _lines_on_needed_values(former)
     unused = [(c, value) for c, value in former if value.doubt not in STILL_NEEDED]
     by_advice = group_by_key((revocation_advice(v, "these values"), (c, v)) for c, v in unused)
-    for advice, alike in by_advice.items():
+    for alike in by_advice.values():
         names = abbreviated_list(_names(alike), rest=" (`status --json` lists all as `former`)")
+        advice = revocation_advice(alike[0][1], "these values" if alike[1:] else "this value")
         yield f"Unused: {names}. {advice}"
     yield from _lines_on_values_that_may_work(unused)
     yield from _warnings_of_only_copies([value for _, value in unused])

@@ -35,7 +35,7 @@ def test_nothing_looks_well_while_the_bridge_does_not_answer(server, tab):
     browser_tab = tab(viewport=PHONE)
     page = browser_tab.page
     page.goto(f"{server.address}?open=grafana_oidc_secret")
-    expect(page.get_by_text("You can revoke these values").last).to_be_visible()
+    expect(page.get_by_text("You can revoke this value").last).to_be_visible()
     assert GREEN in icon_of(page)
     page.evaluate("window.scrollTo(0, document.body.scrollHeight)")
 
@@ -49,7 +49,7 @@ def test_nothing_looks_well_while_the_bridge_does_not_answer(server, tab):
     server.known = page_scenes.revocable()
     page.evaluate(REFRESH)
     expect(page.get_by_role("heading", level=1)).to_contain_text("All 12 secrets")
-    expect(page.get_by_text("You can revoke these values").last).to_be_visible()
+    expect(page.get_by_text("You can revoke this value").last).to_be_visible()
     assert GREEN in icon_of(page)
     assert all("503" in complaint for complaint in browser_tab.complaints)
     browser_tab.complaints.clear()

@@ -88,7 +88,7 @@ def test_a_new_value_replaces_a_refused_one_without_a_second_refusal(server):
     bench.rotate("db", pw="p2")
     later(bench, 300)
     assert (shown(bench), bench.values, max(server.refused_in_a_row)) == (FINE, ["p2"], 1)
-    assert "refuses these values since" in said(bench)
+    assert "refuses this value since" in said(bench)
 
 
 def test_an_outage_of_the_server_or_of_vault_blames_no_value(server):
@@ -249,7 +249,7 @@ def test_a_former_value_is_tried_daily_until_its_first_refusal(server):
     bench.run("retry pw")
     later(bench, 0)
     assert (server.logins[logins:].count("p1"), max(server.refused_in_a_row)) == (1, 1)
-    assert "refuses these values since" in said(bench)
+    assert "refuses this value since" in said(bench)
     assert "still works" not in said(bench)
 
 
@@ -260,7 +260,7 @@ def test_no_former_value_is_dead_while_the_value_in_use_fails(server, revoked):
     server.revoked = revoked
     bench.run("retry pw")
     later(bench, DAY)
-    assert (shown(bench), "refuses these values" in said(bench)) == (REFUSED, False)
+    assert (shown(bench), "refuses this value" in said(bench)) == (REFUSED, False)
 
 
 @pytest.mark.parametrize("end", ["revoked", "deleted", "destroyed", "beyond max_versions"])
@@ -368,4 +368,4 @@ def test_a_proof_outlasts_the_loss_of_the_value_in_use(server):
     bench.settle()
     server.revoked = {"p1", "p2"}
     later(bench, 300)
-    assert (shown(bench), "refuses these values since" in said(bench)) == (REFUSED, True)
+    assert (shown(bench), "refuses this value since" in said(bench)) == (REFUSED, True)

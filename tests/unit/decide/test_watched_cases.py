@@ -34,7 +34,7 @@ from tests.unit.decide.watched_bench import (
 USERS = replace(LOGIN, user_field="user")
 FIELD_LOGIN = replace(LOGIN, user_field="USER", password_field="DB")
 JSON = {"format": Format.JSON}
-DEAD = "refuses these values"
+DEAD = "refuses th"  # this value, or these values
 
 
 class Accounts:

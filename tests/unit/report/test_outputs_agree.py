@@ -230,7 +230,7 @@ def test_the_next_rotation_takes_no_answer_back(third):
         first, *others = status["former"]
         assert (first["name"], first["replaced_by"], first["answer"]) == ("v1", 2, REVOKE)
         lines = day.page_details().revocation
-        assert "Unused: db_v1 (replaced by version 2). You can revoke these values." in lines
+        assert "Unused: db_v1 (replaced by version 2). You can revoke this value." in lines
         if day.up == [third]:
             break
     assert [(value["name"], value["answer"]) for value in others] == [("v2", KEEP)]
