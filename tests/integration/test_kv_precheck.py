@@ -39,6 +39,31 @@ def test_a_mistyped_key_of_an_api_starts_no_task(lab, api):
     rotate_past_a_typo(lab, {"url": f"{api.url}/me", "headers": HEADERS}, api.keys.add)
 
 
+def test_a_leaked_key_is_reported_after_later_rotations_until_it_is_revoked(lab, api):
+    lab.settings(retain={"versions": 2, "min_age": "0s"})
+    lab.secret("key", {"api": {}}, precheck={"url": f"{api.url}/me", "headers": HEADERS})
+    lab.service("api", replicas=1)
+    leaked = None
+    for _ in range(4):
+        api.keys.add(latest := lab.rotate("key"))
+        leaked = leaked or latest
+        lab.sync()
+    assert f"The value of {lab.name('key_v1')}" in lab.cli("status")
+    assert lab.versions("key") == {1, 2, 3, 4}
+
+    api.keys.intersection_update({leaked, latest})
+    lab.cli("retry", lab.name("key"))
+    lab.sync()
+    assert f"The value of {lab.name('key_v1')} still works" in " ".join(lab.cli("status").split())
+    assert lab.versions("key") == {1, 3, 4}
+
+    api.keys.remove(leaked)
+    lab.cli("retry", lab.name("key"))
+    lab.sync()
+    assert "still works" not in lab.cli("status")
+    assert lab.versions("key") == {3, 4}
+
+
 def test_check_refuses_a_precheck_that_tests_nothing_and_follows_no_redirect(lab, api):
     lab.rotate("key")
     prechecks = [{"url": api.url + path, "headers": HEADERS} for path in ("/open", "/moved")]
