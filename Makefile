@@ -31,7 +31,7 @@ IN_SHARE := $(addprefix --share=,$(SHARE))
 export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
-.PHONY: help setup types-cache demo demo-in-docker playground quick quick-tests skip-notice test main-features everyday-tests test-simulations test-servers test-weekly times lint types types-macos contracts test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install may-install tag-is-version release clean
+.PHONY: help setup types-cache demo demo-in-docker playground quick quick-tests skip-notice test main-features rule-tests other-tests test-simulations test-servers test-weekly times lint types types-macos contracts test-delivery recipe-tools test-backends acceptance long-servers long-models days mutants test-guard test-vault test-engines test-machines chaos bench docs docs-picture docs-site lock image-and-tools image install may-install tag-is-version release clean
 
 # Prints a title, and then the description of each of some targets.
 group = printf '\n%s\n' '$(1)'; for target in $(2); do \
@@ -69,7 +69,7 @@ types-cache: $(STAMP)
 	@echo "Filling mypy's cache ..."
 	@$(BIN)/mypy >/dev/null || true
 
-# Otherwise the nine processes of the first `make test` would all compile the same modules at once.
+# Otherwise the processes of the first `make test` would all compile the same modules at once.
 # A module that cannot be imported is left for the tests to report.
 $(BYTECODE): $(STAMP)
 	@echo "Compiling the bridge and its tests ..."
@@ -101,16 +101,22 @@ skip-notice:
 
 test: skip-notice needs-test ## Run that, the other fast tests, and each main feature once on real servers; about two minutes
 	@$(MAKE) --no-print-directory --jobs=2 $(BYTECODE) lint contracts
-	@$(MAKE) --no-print-directory --jobs=3 main-features everyday-tests types
+	@$(MAKE) --no-print-directory --jobs=4 main-features rule-tests other-tests types
 	@echo "All parts of make test have passed."
 
-# Each process collects all tests that it is given, so these two get only their own files.
+# Each process collects all tests that it is given, so these three get only their own files.
+# Each process of the first also starts its own servers.
 main-features: needs-test
-	$(PYTEST) -q --randomly-dont-reorganize -m main_feature $$($(BIN)/python -m tests.selections)
+	$(PYTEST) -n 6 -q --randomly-dont-reorganize -m main_feature $$($(BIN)/python -m tests.selections)
 
-# These never wait, so they take the processor time that the servers leave.
-everyday-tests: needs-test
-	nice $(BIN)/python -m pytest -q -n auto --dist worksteal -m "$(EVERYDAY)" $(WITHOUT_SERVERS)
+# These never wait, so they take the processor time that the servers leave. Their cases are so short that
+# pytest-xdist would cost more than it saves.
+RULES := tests/house tests/unit/decide
+rule-tests: needs-test
+	nice $(BIN)/python -m pytest -q -m "$(EVERYDAY)" $(RULES)
+
+other-tests: needs-test
+	nice $(BIN)/python -m pytest -q -m "$(EVERYDAY)" $(WITHOUT_SERVERS) $(addprefix --ignore ,$(RULES))
 
 WITHOUT_SERVERS := $(addprefix --ignore ,tests/integration tests/contract tests/model)
 # These check the source and the documents as a linter does, so they stay in `make test` whatever they take.

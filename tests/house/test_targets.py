@@ -40,7 +40,7 @@ def test_a_further_target_takes_a_share_or_all_of_its_tests(target):
 
 
 def test_make_test_has_no_shares():
-    assert "--share" not in _make("-n", "main-features", "everyday-tests", "SHARE=2/3")
+    assert "--share" not in _make("-n", "main-features", "rule-tests", "other-tests", "SHARE=2/3")
 
 
 def test_all_simulations_together_check_the_coverage_of_the_core():
