@@ -435,6 +435,18 @@ def quarantine(
     )
 
 
+def make_suspect(
+    rollout: Assessment, version: SecretVersion, tries: RetriesWithoutVerdict, why: str
+) -> Annotate:
+    """Withdraw a verdict, so that the version gets a try alone. That uses up one of ``tries``."""
+    tries = replace(tries, on_healthy=tries.on_healthy + 1)
+    mark = Quarantine(QuarantineCause.SUSPECT, timestamp(rollout.context.now), why, tries=tries)
+    put = {quarantine_label_name(rollout.service.id): mark.write()}
+    drop = frozenset({quarantine_label_name()} if "" in version.failed_service_ids else ())
+    why = f"it is to be tried alone on {rollout.service.name}: {why}"
+    return Annotate.for_version(version, reason=Reason.TRIED_ALONE, why=why, put=put, drop=drop)
+
+
 def _can_issue_replacement_credential(version: SecretVersion, rollout: Assessment) -> bool:
     """Return whether another credential can surely be issued if a service fails on this one."""
     if not version.leased:

@@ -7,6 +7,8 @@ sets it aside, and `api` is rolled back to `db_v1`. The new tasks on `db_v1` the
 - One fails first. The database may just be down, so the verdict is withdrawn. The mark is then
   *undecided*, and ``recovery`` tries both versions in turn. The same holds if Swarm undoes the
   rollback for that failure.
+- One stays up, but only with a new credential of another secret, since the old one had stopped
+  working. That may have been the cause all along, so `db_v2` becomes a suspect.
 
 A task from before the failure proves nothing, since it may live on its open connections.
 """
@@ -20,6 +22,7 @@ from bridge.model.cycle.rollout import Phase, SecretChange
 from bridge.model.stored.marks import FAILURE_CAUSES, Quarantine, QuarantineCause
 from bridge.model.stored.secret_version import SecretVersion
 from bridge.model.swarm.service import RECENT_FAILURE_SECONDS, UPDATE_IN_PROGRESS, Task, UpdateState
+from bridge.model.swarm.task_history import RECOVERY_PERIOD
 from bridge.model.text.times import parse_seconds
 
 
@@ -40,7 +43,11 @@ def review_verdicts(rollout: Assessment) -> Iterator[Conclusion]:
             mark = version.quarantine_for(service.id)
             if mark is None or not _can_verdict_still_change(mark, version, rollout):
                 continue
-            if mark.is_undecided:
+            own = version.quarantines.get(service.id)
+            if own and own.tries and (cure := _cure_since_failure(rollout, binding, version, own)):
+                why = f"{own.why}. The service has recovered with {cure.docker_name}"
+                yield records.make_suspect(rollout, version, own.tries, why)
+            elif mark.is_undecided:
                 yield from _finalise_quarantine_after_last_retry(rollout, binding, version, mark)
             elif (
                 mark.by == QuarantineCause.FAILURE
@@ -48,6 +55,36 @@ def review_verdicts(rollout: Assessment) -> Iterator[Conclusion]:
                 or _is_good_but_quarantined_for_service_fault(version, mark)
             ):
                 yield from _finalise_or_withdraw_verdict(rollout, binding, version, mark)
+
+
+def _cure_since_failure(
+    rollout: Assessment, binding: Binding, version: SecretVersion, mark: Quarantine
+) -> SecretVersion | None:
+    """Return a credential that came after the version's failure, and has just baked as a cure.
+
+    Vault does not notice that a database has lost a user, so the verdict may have come first. An
+    ordinary rotation is no cure: the replaced credential must be known to be lost, or a task must
+    have crashed on it without the version too.
+    """
+    former = binding.current
+    if not (former and rollout.baked) or mark.by == QuarantineCause.SUSPECT:
+        return None
+    if recovery.has_used_up_retries_on_healthy_service(version, rollout):
+        return None
+    failed_at = int(_time_of_latest_try(version, mark, rollout))  # records have whole seconds
+    for change in rollout.status.changes:
+        if change.version.leased and change.secret != binding.name and change.began_at >= failed_at:
+            is_lost = change.baseline_ids & rollout.bindings[change.secret].target.retired_ids
+            replaced, since = {former.id, *change.baseline_ids}, failed_at - RECOVERY_PERIOD
+            if is_lost or rollout.health.has_crashed(having=replaced, after=since):
+                return change.version
+    return None
+
+
+def _time_of_latest_try(version: SecretVersion, mark: Quarantine, rollout: Assessment) -> float:
+    # Swarm's own rollback creates tasks before the bridge gives its verdict.
+    tried = (task.created for task in rollout.observed.tasks if version.id in task.secret_ids)
+    return max(tried, default=parse_seconds(mark.at))
 
 
 def _withdraw_verdict_if_swarm_undid_rollback(
@@ -190,10 +227,7 @@ def _tasks_created_since_version_failed(
     Tasks that have an unproven version of any secret are left out, because their failure could be
     that version's fault.
     """
-    tasks = rollout.observed.tasks
-    # Swarm's own rollback creates tasks before the bridge gives its verdict.
-    tried = (task.created for task in tasks if version.id in task.secret_ids)
-    failed_at = max(tried, default=parse_seconds(mark.at))
+    tasks, failed_at = rollout.observed.tasks, _time_of_latest_try(version, mark, rollout)
     later = (t for t in tasks if t.created >= failed_at and version.id not in t.secret_ids)
     return [
         task
