@@ -14,9 +14,7 @@ from bridge.apply.presented_values import tested_fields, values_of
 from bridge.apply.version_reader import ReadVersion, read_kv_fields
 from bridge.decide.context import Context
 from bridge.decide.versions.controls import Attempt, differs, result_of, try_with_controls
-from bridge.decide.versions.presented import (
-    values_as_delivered,
-)
+from bridge.decide.versions.presented import values_as_delivered
 from bridge.decide.versions.try_results import labels_of_results
 from bridge.decide.watched import Writes
 from bridge.errors import VaultRefused

@@ -430,7 +430,7 @@ class Limits(Model):
 
 
 class Retain(Model):
-    """How many old versions are kept."""
+    """How many old versions are kept. One whose value may still work at its `precheck` stays."""
 
     versions: Count = default_of(desired.Retain, "versions")
     """How many of each secret's newest versions are kept, including the current one. The same
@@ -544,7 +544,7 @@ class Document(Model):
     limits: Limits | None = None
     """Limits above which a plan needs `approve`."""
     retain: Retain = Field(default_factory=Retain)
-    """How many old versions are kept."""
+    """How many old versions are kept. One whose value may still work at its `precheck` stays."""
     max_age: MaxAge | None = None
     """The `max_age` of secrets that do not set their own. Default: `never`."""
     discovery: Discovery | None = None

@@ -67,7 +67,7 @@ def plan_pruning(target: SecretTarget, context: Context) -> Pruning:
     1. A version stays while a spec, a previous spec, an open rollout or an unfinished task needs it
        (I1): see ``SwarmView.needed_secret_ids``. An adopted version whose value is not in Vault
        stays too, since nobody could recreate it.
-    2. Rollback targets stay, as do former values that still work: see
+    2. Rollback targets stay, as do former values that may still work: see
        ``_ids_kept_although_unneeded``.
     3. A version that was destroyed in Vault is removed early, since no copy of its value may
        remain. If some of its files are needed, only the other files are removed.
@@ -132,7 +132,7 @@ def _ids_kept_although_unneeded(
     # secret tells the bridge that it still has to rotate a static role.
     kept.update(v.id for v in target.versions if v.leased and not v.leased.gone_at)
     kept.update(v.id for v in own if v.databases)  # a database may accept no other value
-    kept.update(_ids_of_former_values_that_work(own, context))
+    kept.update(_ids_of_former_values_that_may_work(own, context))
     if retain.versions > 1:
         # Newer versions that are deleted in Vault must not push out what `rollback` would choose.
         former = default_rollback_target(target.versions, facts_of=target.facts_of)
@@ -141,15 +141,17 @@ def _ids_kept_although_unneeded(
     return kept
 
 
-def _ids_of_former_values_that_work(
+def _ids_of_former_values_that_may_work(
     versions: Iterable[SecretVersion], context: Context
 ) -> Iterator[str]:
     """Only a version's labels report such a value. Once Vault lacks it, no try can end that."""
     for version in versions:
         source = version.identity.source
         document = context.vault.result_for(source)
-        works = any(tried.result == TryResult.STILL_WORKS for tried in version.tried.values())
-        if not (works and isinstance(document, KvDocument)):
+        results = {tried.result for tried in version.tried.values()}
+        is_unanswered = version.unused and TryResult.NO_ANSWER in results
+        may_work = is_unanswered or TryResult.STILL_WORKS in results
+        if not (may_work and isinstance(document, KvDocument)):
             continue
         if version.identity in source.versions(document, context.now):
             yield version.id

@@ -287,6 +287,21 @@ def test_a_former_value_that_still_works_outlasts_retain(server, end):
     assert sorted(bench.condition("pw").versions) == [4, 5]
 
 
+def test_a_former_value_whose_tries_get_no_answer_outlasts_retain(server):
+    bench = watched(API)
+    server.hangs_up_on = {"p1"}
+    for value in ("p2", "p3", "p4", "p5"):
+        bench.rotate("db", pw=value)
+        bench.settle()
+    server.revoked = {"p2", "p3", "p4"}
+    later(bench, DAY)
+    assert "The value of pw_v1 is not checked" in said(bench)
+
+    server.hangs_up_on = set()
+    later(bench, DAY)
+    assert "The value of pw_v1 still works" in said(bench)
+
+
 def test_a_destroyed_value_is_not_checked(server):
     bench = watched()
     bench.rotate("db", pw="p2")

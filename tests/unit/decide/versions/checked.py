@@ -27,7 +27,7 @@ class Server:
 
     def __init__(self):
         self.is_away = self.hangs = self.accepts_all = self.trusts = False
-        self.revoked = set()
+        self.revoked, self.hangs_up_on = set(), set()
         self.tries, self.logins, self.refused_in_a_row = [], [], [0]
         self._is_control = False
 
@@ -40,9 +40,9 @@ class Server:
         return result
 
     def try_value(self, precheck, fields):
-        if self.is_away:
+        value = fields.get(precheck.password_field)
+        if self.is_away or value in self.hangs_up_on:
             return PrecheckFailure("it cannot be reached", is_refusal=False)
-        value = fields[precheck.password_field]
         self.logins.append(value)
         if not self._is_control:
             self.tries.append(value)
