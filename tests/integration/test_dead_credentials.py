@@ -37,6 +37,42 @@ def test_a_user_that_a_renewal_reports_missing_is_replaced(lab: Lab, leased_data
     assert leased.database.leases("app") == [leased.lease(2)]
 
 
+def test_a_value_that_got_the_blame_for_a_lost_user_comes_again(
+    lab: Lab, leased_database: Make
+) -> None:
+    """With so slow a health check, no other rule would try the value within ten minutes."""
+    lab.rotate("key")
+    lab.secret("key", {"api": {"target": "key"}})
+    leased = leased_database(default_ttl="30s")
+    control = lab.folder / "control"
+    control.mkdir()
+    lab.service(
+        "api",
+        replicas=1,
+        command=["sh", "-c", "! grep -qsFf /control/lost /run/secrets/db && exec sleep 3600"],
+        Healthcheck={
+            "Test": ["CMD", "true"],
+            "Interval": 10**9,
+            "Timeout": 90 * 10**9,
+            "Retries": 30,
+        },
+        Mounts=[{"Type": "bind", "Source": str(control), "Target": "/control", "ReadOnly": True}],
+    )
+    bridge = lab.start()
+    leased.settle_on(1)
+    bridge.wait_for("good", secret=lab.name("key"), version=1)
+    user, _ = leased.credential()
+
+    (control / "lost").write_text(user)
+    value = lab.rotate("key")
+    bridge.wait_for("set_aside", secret=lab.name("key"), reason="RollFailed")
+    leased.database.drop(user)  # only now, so that no renewal shows it before the verdict
+
+    bridge.wait_for("good", secret=lab.name("key"), version=2)
+    assert lab.swarm.read(lab.name("api"), "key") == [value]
+    _is_replaced(leased)
+
+
 def test_a_credential_that_precheck_refuses_later_is_replaced(
     lab: Lab, leased_database: Make
 ) -> None:
