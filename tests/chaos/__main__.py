@@ -55,6 +55,8 @@ class Run:
         if violations:
             report.print_violations(scene, record, violations, folder)
         report.print_figures(record, self._times, violations)
+        for violation in violations:  # again, for a log of which only the end is kept
+            print(f"{violation.judgement}: {violation.message}")
         return violations
 
     def _recover(self) -> list[Violation]:
