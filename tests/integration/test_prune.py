@@ -6,9 +6,9 @@ from unittest.mock import patch
 
 import pytest
 
+from bridge.decide.context import Context
 from bridge.decide.versions.prune import Pruning
 from bridge.decide.versions.target import SecretTarget
-from bridge.model.configuration.desired import Retain
 from bridge.model.cycle.actions import RemoveSecret
 from bridge.model.reasons import Reason
 from bridge.model.swarm.view import SwarmView
@@ -23,9 +23,9 @@ def _in_specs(swarm: SwarmView) -> frozenset[str]:
     return frozenset[str]().union(*(service.secret_ids for service in swarm.services))
 
 
-def _prune(target: SecretTarget, swarm: SwarmView, retain: Retain, _now: float) -> Pruning:
+def _prune(target: SecretTarget, context: Context) -> Pruning:
     """Prune as scripts do: every old version that no service's spec names."""
-    old = target.versions[retain.versions :]
+    old = target.versions[context.desired.retain.versions :]
     name = target.secret.name
     return Pruning(
         tuple(
@@ -37,7 +37,7 @@ def _prune(target: SecretTarget, swarm: SwarmView, retain: Retain, _now: float) 
                 why="it is old",
             )
             for version in old
-            if version.id not in _in_specs(swarm)
+            if version.id not in _in_specs(context.swarm)
         ),
         (),
     )
