@@ -116,6 +116,18 @@ def test_the_version_comes_again_once_another_user_has_cured_the_service(kind, o
     assert model.is_reported_synced("db")
 
 
+def test_tries_during_the_outage_do_not_delay_the_one_after_the_cure():
+    model = Books("kv", "stop-first", 0)
+    model.books_gets("second")
+    model.leases.database_away = True  # so no new user can be issued yet
+    model.loses_its_user()
+    model.seconds_pass(100)
+    assert model.tries() > 1
+    model.leases.database_away = False
+    model.seconds_pass(120)
+    assert model.is_reported_synced("shared"), model.plan.conditions
+
+
 def test_a_typo_that_met_a_lost_user_fails_for_good_in_its_next_try():
     model = Books("kv", "start-first", 4)
     model.books_gets(POISON)

@@ -439,7 +439,8 @@ def make_suspect(
     rollout: Assessment, version: SecretVersion, tries: RetriesWithoutVerdict, why: str
 ) -> Annotate:
     """Withdraw a verdict, so that the version gets a try alone. That uses up one of ``tries``."""
-    tries = replace(tries, on_healthy=tries.on_healthy + 1)
+    # The outage is over, and with it the pauses between its tries.
+    tries = replace(tries, count=0, on_healthy=tries.on_healthy + 1)
     mark = Quarantine(QuarantineCause.SUSPECT, timestamp(rollout.context.now), why, tries=tries)
     put = {quarantine_label_name(rollout.service.id): mark.write()}
     drop = frozenset({quarantine_label_name()} if "" in version.failed_service_ids else ())
