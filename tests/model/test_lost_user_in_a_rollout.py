@@ -29,7 +29,7 @@ SLOW_CHECK = {"Test": ["CMD", "p"], "Interval": SECOND, "Timeout": 90 * SECOND, 
 class Books(Promises):
     """``books`` and ``worker`` share a secret, and ``books`` also needs the dynamic user ``db``."""
 
-    def __init__(self, kind, order, connections):
+    def __init__(self, kind, order, connections, services=("worker", "books")):
         super().__init__()
         self.leases = self.vault.leases
         self.leases.set_role("db", 3600.0, 1e6)  # no renewal shows the loss
@@ -39,7 +39,7 @@ class Books(Promises):
             self.vault.write(path, "first")
         sources = {"kv": KvPath("", "kv", "shared"), "static": StaticRoles("", "db", ("a", "b"))}
         secrets = (
-            self.secret("shared", sources[kind], "worker", "books"),
+            self.secret("shared", sources[kind], *services),
             self.secret("db", DatabaseRole("", "db", "db"), "books"),
         )
         rollout = Rollout(bake=2.0, timeout=30.0, starts_with_one=True)
@@ -148,3 +148,15 @@ def test_the_rotation_of_a_user_that_works_brings_no_typo_back(order):
     model.seconds_pass(60)
     assert model.tries() == 1
     assert model.is_reported_synced("db")
+
+
+def test_a_user_that_is_lost_much_later_brings_no_typo_back():
+    """No task starts after the typo, so its verdict is not final."""
+    model = Books("kv", "start-first", 60, services=["books"])
+    model.books_gets(POISON)
+    model.seconds_pass(20)
+    model.clock.now += 900
+    model.leases.revoke_as_admin(model.newest("db").leased.lease)
+    model.seconds_pass(40)
+    assert model.newest("db").identity.version == 2
+    assert model.tries() == 1

@@ -60,25 +60,32 @@ def review_verdicts(rollout: Assessment) -> Iterator[Conclusion]:
 def _cure_since_failure(
     rollout: Assessment, binding: Binding, version: SecretVersion, mark: Quarantine
 ) -> SecretVersion | None:
-    """Return a credential that came after the version's failure, and has just baked as a cure.
+    """Return a credential that came soon after the version's failure, and has just baked as a cure.
 
     Vault does not notice that a database has lost a user, so the verdict may have come first. An
     ordinary rotation is no cure: the replaced credential must be known to be lost, or a task must
     have crashed on it without the version too.
     """
     former = binding.current
-    if not (former and rollout.baked) or mark.by == QuarantineCause.SUSPECT:
+    if not (former and rollout.baked and version == binding.target.newest):
         return None
-    if recovery.has_used_up_retries_on_healthy_service(version, rollout):
+    is_spent = recovery.has_used_up_retries_on_healthy_service(version, rollout)
+    if is_spent or mark.by == QuarantineCause.SUSPECT:
         return None
     failed_at = int(_time_of_latest_try(version, mark, rollout))  # records have whole seconds
     for change in rollout.status.changes:
-        if change.version.leased and change.secret != binding.name and change.began_at >= failed_at:
+        follows = 0 <= change.began_at - failed_at <= _seconds_of_one_incident(rollout)
+        if follows and change.version.leased and change.secret != binding.name:
             is_lost = change.baseline_ids & rollout.bindings[change.secret].target.retired_ids
             replaced, since = {former.id, *change.baseline_ids}, failed_at - RECOVERY_PERIOD
             if is_lost or rollout.health.has_crashed(having=replaced, after=since):
                 return change.version
     return None
+
+
+def _seconds_of_one_incident(rollout: Assessment) -> float:
+    """Return for how long after a failure further trouble may have the same cause."""
+    return rollout.context.rollout.timeout + RECENT_FAILURE_SECONDS
 
 
 def _time_of_latest_try(version: SecretVersion, mark: Quarantine, rollout: Assessment) -> float:
@@ -186,11 +193,8 @@ def _finalise_or_withdraw_verdict(
             return
         yield from rollout.when_tasks_are_steady(later)
         is_refuted |= _has_any_task_failed(later, version, rollout)
-    context = rollout.context
-    is_late = (
-        may_be_tried
-        and context.now - parse_seconds(mark.at) > context.rollout.timeout + RECENT_FAILURE_SECONDS
-    )
+    age = rollout.context.now - parse_seconds(mark.at)
+    is_late = may_be_tried and age > _seconds_of_one_incident(rollout)
     if is_refuted and (rollout.health.is_down or not is_late):
         former = binding.current.docker_name if binding.current else "its former value"
         why = f"{mark.why}. The service fails on {former} too"
