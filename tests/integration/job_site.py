@@ -2,12 +2,12 @@
 
 import re
 import signal
-import subprocess
 
 import yaml
 
 from bridge.setup.first_config import Answers, config_text
 from tests.support.deploy_loop import Deployer
+from tests.support.images import docker
 from tests.support.processes import eventually
 from tests.support.swarm import IMAGE
 
@@ -53,8 +53,7 @@ class Site:
         self.lab.vault.write(self.lab.mount, "key", password=value)
 
     def docker(self, *words):
-        environ = self.lab.environ(DOCKER_HOST=self.lab.swarm.host)
-        subprocess.run(["docker", *words], env=environ, check=True, capture_output=True)
+        docker(self.lab.swarm, *words)
 
     def force(self, service, *options):
         words = ("--detach", "--no-resolve-image", "--force", *options, self.name(service))

@@ -270,8 +270,20 @@ def _try_push(swarm: PrivateSwarm, name: str) -> bool:
 
 
 def docker(swarm: Engine, *arguments: str, **environ: str) -> str:
-    """Run Docker's command line; return its output."""
-    return _run("docker", *arguments, DOCKER_HOST=swarm.host, DOCKER_BUILDKIT="0", **environ)
+    """Run Docker's command line; return its output.
+
+    `docker service` reads a spec and writes it back, so it is repeated after a concurrent write.
+    """
+    run = partial(
+        _run, "docker", *arguments, DOCKER_HOST=swarm.host, DOCKER_BUILDKIT="0", **environ
+    )
+    for _ in range(5):
+        try:
+            return run()
+        except CommandFailed as error:
+            if arguments[0] != "service" or "update out of sequence" not in str(error):
+                raise
+    return run()
 
 
 def _run(*command: str, **environ: str) -> str:
